@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use netsplit_plan::experiment::{ExpectationResult, Outcome, Verdict, legacy};
-use netsplit_spec::{Document, Experiment, Testnet};
+use netsplit_spec::{Document, Experiment, Files, Testnet};
 
 use crate::{Generator, Heads, Kind, Measured, MeasuredFault, Refusal, Settings, UpgradePath};
 
@@ -22,6 +22,17 @@ pub fn documents(chain: &str, groups: &str, faults: &str) -> (Testnet, Experimen
         panic!("{all:?}")
     };
     (testnet.clone(), experiment.clone())
+}
+
+/// Returns a testnet of a bundled chain, with these further fields.
+pub fn bundled(chain: &str, fields: &str) -> Testnet {
+    let text = format!(
+        "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: t}}\n\
+         spec: {{blockTime: 1s, chain: {{{chain}}}, {fields}}}"
+    );
+    let mut all = netsplit_spec::parse_with(&text, "t.yaml", &Files::default(), &[]).unwrap();
+    let Some(Document::Testnet(testnet)) = all.pop() else { panic!() };
+    testnet
 }
 
 pub fn generator(chain: &str, groups: &str, kinds: &[Kind]) -> Result<Generator, Refusal> {

@@ -28,6 +28,8 @@ use crate::{Case, History, Kind, Pace, Variation, variation::Layout};
 /// The transfers per second for a testnet that has no load. This is enough to give `durability` something to
 /// check.
 pub(crate) const LIGHT_LOAD: u32 = 20;
+/// The same if the node's own wallet signs them. A wallet slows down as it grows, and then holds up the node's API.
+const WALLET_LOAD: u32 = 2;
 /// Only one in this many runs may draw a kind that is known to fail, because its failure hides all others.
 const FAILING_KINDS_EVERY: u32 = 7;
 pub(crate) const SETTLE: Duration = Duration::from_secs(1);
@@ -440,7 +442,9 @@ impl Generator {
 
     /// Returns the load for a testnet that has none of its own.
     fn light_load(&self) -> Option<u32> {
-        (self.takes_load() && self.testnet.load.is_none()).then_some(LIGHT_LOAD)
+        let has_wallet = self.testnet.declarations().iter().any(|chain| chain.signed && chain.send.is_some());
+        let rate = if has_wallet && self.settings.is_systematic { WALLET_LOAD } else { LIGHT_LOAD };
+        (self.takes_load() && self.testnet.load.is_none()).then_some(rate)
     }
 
     fn takes_load(&self) -> bool {

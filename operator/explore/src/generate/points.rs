@@ -7,7 +7,7 @@ use netsplit_spec::{
 };
 use rand::{RngExt as _, seq::IndexedRandom as _};
 
-use super::{Generator, LIGHT_LOAD, Stream};
+use super::{Generator, Stream};
 use crate::{Case, History, Kind, Pace, Point, Style, Variation, variation::GroupParameter};
 
 /// The part of the highest sustained load that the testnets get. Some bugs need a write in flight, but a node that
@@ -34,11 +34,10 @@ pub(crate) struct Setting {
 impl Generator {
     /// Returns the load and the settings of a testnet for crash points. They change with `turn`.
     pub(crate) fn setting(&self, turn: u32, history: &History, borne_load: Option<u32>) -> Setting {
-        let rate =
-            borne_load.or(self.settings.storm_load).map_or(0, |rate| rate / LOAD_SHARE).max(LIGHT_LOAD);
+        let rate = borne_load.or(self.settings.storm_load).map_or(0, |rate| rate / LOAD_SHARE);
         let random = &mut self.random(Stream::PointSettings, turn);
         Setting {
-            load: self.light_load().map(|_| rate),
+            load: self.light_load().map(|light| rate.max(light)),
             variation: self.layout.draw(Style::Survey, turn, &history.settings, random),
         }
     }

@@ -4,7 +4,7 @@ use netsplit_spec::{FaultKind, Milestone};
 use super::*;
 use crate::{
     Pairs,
-    testing::{FOUR, documents, generator},
+    testing::{FOUR, bundled, documents, generator},
 };
 
 /// The assumed start, and 15 blocks of one second.
@@ -31,6 +31,17 @@ fn all_suitable_kinds_are_drawn_and_only_their_runs_intercept_calls() {
         missing = &missing - &drawn.kinds;
     }
     assert_eq!(missing, [Kind::Join, Kind::TornWrites, Kind::KillPoints, Kind::PowerOffPoints].into());
+}
+
+#[test]
+fn a_systematic_search_gives_a_node_that_signs_its_transactions_less_load() {
+    for (chain, is_systematic, load) in [("litecoin", true, 2), ("etcd", true, 20), ("litecoin", false, 20)] {
+        let testnet = bundled(&format!("name: {chain}"), &format!("nodes: [{FOUR}]"));
+        let own = Generator::new(&testnet, Settings { is_systematic, ..Settings::default() }).unwrap();
+        let loads =
+            [own.preview(None).next().unwrap().case.load, own.setting(0, &History::default(), None).load];
+        assert_eq!(loads, [Some(load); 2]);
+    }
 }
 
 #[test]

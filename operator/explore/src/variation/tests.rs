@@ -1,19 +1,13 @@
 use std::time::Duration;
 
-use netsplit_spec::{Document, Expectation, Files, Role};
+use netsplit_spec::{Expectation, Role};
 
 use super::*;
-use crate::{Case, Generator, History, Settings, smaller::Pass};
+use crate::{Case, Generator, History, Settings, smaller::Pass, testing::bundled};
 
 /// Returns a testnet of the bundled chain `cosmos`, with these further parameters and fields.
 fn cosmos(parameters: &str, fields: &str) -> Testnet {
-    let text = format!(
-        "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: t}}\nspec: {{blockTime: 1s, \
-         chain: {{name: cosmos, parameters: {{binary: wasmd, denom: stake, {parameters}}}}}, {fields}}}"
-    );
-    let mut all = netsplit_spec::parse_with(&text, "t.yaml", &Files::default(), &[]).unwrap();
-    let Some(Document::Testnet(testnet)) = all.pop() else { panic!() };
-    testnet
+    bundled(&format!("name: cosmos, parameters: {{binary: wasmd, denom: stake, {parameters}}}"), fields)
 }
 
 fn varying(testnet: &Testnet) -> Generator {
