@@ -74,10 +74,14 @@ pub fn generalize(path: &str) -> String {
             rest.split_at(rest.find(|one: char| !one.is_ascii_alphanumeric()).unwrap_or(rest.len()));
         rest = after;
         let stem = word.trim_end_matches(|one: char| one.is_ascii_digit());
-        let is_hash = word.len() >= 8 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let is_hex = word.bytes().all(|byte| byte.is_ascii_hexdigit());
         let is_random =
             stem.bytes().filter(u8::is_ascii_digit).count() > 1 || stem.starts_with(char::is_numeric);
-        if is_hash || is_random {
+        // Four random hexadecimal digits may look like a word or a number, as in the Bitcoin family's `peers.bd9f`.
+        let is_suffix = rest.is_empty() && pattern.ends_with('.');
+        let is_in_group = pattern.ends_with('-') || rest.starts_with('-');
+        let is_short_hash = is_hex && word.len() == 4 && (is_suffix || is_in_group);
+        if (is_hex && word.len() >= 8) || is_short_hash || is_random {
             pattern.push('*');
         } else {
             pattern.push_str(stem);
@@ -122,6 +126,10 @@ mod tests {
             ("blocks/blk00003.dat", "blocks/blk[0-9]*.dat"),
             ("p2p/.tmpA1b2Cx", "p2p/.*"),
             ("objects/abcdef12", "objects/*"),
+            ("peers.bd9f", "peers.*"),
+            ("peers.1234", "peers.*"),
+            ("a123-4567-cafe-0f1e", "*-*-*-*"),
+            ("feed/headers.0000.cdat", "feed/headers.[0-9]*.cdat"),
             ("p2p/db", "p2p/db"),
             ("é [x*", "é \\[x\\*"),
         ] {
