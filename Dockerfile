@@ -6,7 +6,7 @@
 # It needs BuildKit: before Docker 23, as in Debian 12, set DOCKER_BUILDKIT=1. Only the node compiles RocksDB.
 # `make images` makes the same two as archives, without Docker, and pushes them (docs/guides/kubernetes.md).
 
-FROM rust:1.95-bookworm AS source
+FROM rust:1.100-bookworm AS source
 RUN apt-get update && apt-get install -y --no-install-recommends clang libclang-dev python3 && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .

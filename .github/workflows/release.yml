@@ -15,7 +15,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     # Programs need the glibc that they were built with, and the runner's own is too new for Debian 12.
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     env:
       # In a container the checkout belongs to another user, so git does not read it.
       NETSPLIT_COMMIT: ${{ github.sha }}
