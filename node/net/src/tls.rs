@@ -36,6 +36,10 @@ pub(crate) struct Tls {
 
 impl Tls {
     pub(crate) fn new(key: &SecretKey) -> Result<Self, Error> {
+        #[expect(
+            deprecated,
+            reason = "ring has no post-quantum key exchange, but is the only provider (Cargo.toml)"
+        )]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let private = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.to_pkcs8_der()));
         let signing_key = provider.key_provider.load_private_key(private)?;

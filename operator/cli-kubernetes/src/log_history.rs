@@ -13,8 +13,8 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use futures::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, Stream, StreamExt as _, future::ready};
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::jiff::Timestamp;
 use kube::{
     ResourceExt as _,
     api::LogParams,

@@ -86,7 +86,8 @@ impl Log {
     /// Follows the log after the timestamp `last`, until the container exits.
     fn follow(&self, last: Option<Timestamp>) -> Updates<Stamped> {
         // The API server accepts only whole seconds.
-        let since_time = last.and_then(|last| Timestamp::from_second(last.as_second()).ok());
+        let since_time =
+            last.and_then(|last| k8s_openapi::jiff::Timestamp::from_second(last.as_second()).ok());
         let lines = self.request(&LogParams { follow: true, since_time, ..LogParams::default() });
         lines.try_skip_while(move |line| ready(Ok(Some(line.at) <= last))).boxed()
     }

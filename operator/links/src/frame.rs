@@ -33,7 +33,7 @@ pub fn pair() -> io::Result<(OwnedFd, OwnedFd)> {
 
 /// Encodes a message without a schema: both ends are the same program.
 pub fn encode(message: &impl Serialize) -> io::Result<Vec<u8>> {
-    postcard::to_stdvec(message).map_err(io::Error::other)
+    postcard::to_vec(message).map_err(io::Error::other)
 }
 
 /// Decodes the bytes of [`encode`].

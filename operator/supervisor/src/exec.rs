@@ -2,7 +2,7 @@
 //! terminal directly, so no data has to be copied.
 
 use std::{
-    os::fd::{AsFd as _, AsRawFd as _, FromRawFd as _, OwnedFd},
+    os::fd::{AsFd as _, AsRawFd as _, OwnedFd},
     sync::Arc,
     time::Duration,
 };
@@ -48,9 +48,9 @@ pub fn serve(testnet: &Arc<Testnet>) -> Result<()> {
         .name("exec".to_owned())
         .spawn(move || {
             loop {
-                match accept4(listener.as_raw_fd(), SockFlag::SOCK_CLOEXEC) {
-                    Ok(raw) => {
-                        let (testnet, connection) = (Arc::clone(&testnet), Arc::new(own(raw)));
+                match accept4(&listener, SockFlag::SOCK_CLOEXEC) {
+                    Ok(connection) => {
+                        let (testnet, connection) = (Arc::clone(&testnet), Arc::new(connection));
                         runtime.spawn(async move {
                             if let Err(error) = answer(&testnet, connection).await {
                                 tracing::warn!("an exec request failed: {error:#}");
@@ -66,12 +66,6 @@ pub fn serve(testnet: &Arc<Testnet>) -> Result<()> {
         })
         .context("cannot start a thread")?;
     Ok(())
-}
-
-#[allow(unsafe_code, reason = "nix's accept4 returns a number; nothing else owns this descriptor yet")]
-fn own(raw: i32) -> OwnedFd {
-    // SAFETY: the descriptor was made by accept4 just now and has no other owner.
-    unsafe { OwnedFd::from_raw_fd(raw) }
 }
 
 async fn answer(testnet: &Testnet, connection: Arc<OwnedFd>) -> Result<()> {

@@ -20,7 +20,7 @@ use netlink_packet_route::{
 };
 use netsplit_backend::Refusal;
 use netsplit_links::{Family, kernel::Answers};
-use rtnetlink::{Handle, RouteMessageBuilder};
+use rtnetlink::{Handle, NeighbourMessageBuilder, RouteMessageBuilder};
 
 use super::{namespaces, network::Network, refusal};
 
@@ -237,9 +237,9 @@ fn length(address: IpAddr) -> u8 {
 
 /// Adds an address without the check for duplicates, so that it is usable at once.
 pub(super) async fn add_address(handle: &Handle, link: u32, address: IpAddr) -> Result<(), rtnetlink::Error> {
-    let mut request = handle.address().add(link, address, length(address));
+    let mut request = handle.address().add_ip(link, address, length(address));
     if address.is_ipv6() {
-        request.message_mut().header.flags |= AddressHeaderFlags::Nodad;
+        request.message_mut().header.flags |= AddressHeaderFlags::NoDad;
     }
     request.execute().await
 }
@@ -286,7 +286,7 @@ pub(super) fn address_family(family: Family) -> AddressFamily {
 
 /// Finds a link by name. A veth's second end can have a chosen index only if the first has one.
 pub(super) async fn link_index(handle: &Handle, name: String) -> Result<u32, rtnetlink::Error> {
-    let found = handle.link().get().match_name(name).execute().try_next().await?;
+    let found = handle.link().dump().match_name(name).execute().try_next().await?;
     Ok(found.ok_or(rtnetlink::Error::RequestFailed)?.header.index)
 }
 
@@ -304,8 +304,8 @@ pub(super) async fn neighbour(
     address: IpAddr,
     mac: [u8; 6],
 ) -> Result<(), rtnetlink::Error> {
-    let request = handle.neighbours().add(link, address);
-    request.link_layer_address(&mac).state(NeighbourState::Permanent).execute().await
+    let entry = NeighbourMessageBuilder::new().ifindex(link).destination(address).link_layer_address(&mac);
+    handle.neighbour().add(entry.state(NeighbourState::Permanent).build()).execute().await
 }
 
 /// Returns the attributes that limit bursts. Both ends of a veth need them, since a burst is split if it is
@@ -337,7 +337,7 @@ fn veth(namespace: &OwnedFd, index: usize, hub_link: u32, burst: Option<u32>) ->
         LinkAttribute::Address(mac(1, index).to_vec()),
         LinkAttribute::LinkInfo(vec![
             LinkInfo::Kind(InfoKind::Veth),
-            LinkInfo::Data(InfoData::Veth(InfoVeth::Peer(peer))),
+            LinkInfo::Data(InfoData::Veth(vec![InfoVeth::Peer(peer)])),
         ]),
     ];
     message.attributes.extend(burst.into_iter().flat_map(bursts));

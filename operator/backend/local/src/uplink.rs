@@ -13,7 +13,7 @@ use netlink_packet_route::{
 };
 use netsplit_host::error_chain;
 use netsplit_links::Family;
-use rtnetlink::{Handle, RouteMessageBuilder};
+use rtnetlink::Handle;
 
 use super::{
     network::Network,
@@ -61,7 +61,7 @@ pub(super) async fn open(sandbox: u32, family: Family, first: u8) -> Result<Upli
 pub(super) async fn close(uplink: Uplink) -> Result<(), UplinkError> {
     let (connection, handle, _) = rtnetlink::new_connection().map_err(UplinkError::Socket)?;
     let driver = tokio::spawn(connection);
-    let removed = handle.link().del(uplink.index).execute().await;
+    let removed = handle.link().del_ifindex(uplink.index).execute().await;
     driver.abort();
     removed.map_err(|source| UplinkError::Route { what: "remove the veth to the hub", source })
 }
@@ -77,7 +77,7 @@ async fn claim(handle: &Handle, sandbox: u32, family: Family, first: u8) -> Resu
                     .map_err(|source| UplinkError::Route { what: "find the veth to the hub", source })?;
                 let linked = route_to_hub(handle, network, index).await;
                 if linked.is_err()
-                    && let Err(error) = handle.link().del(index).execute().await
+                    && let Err(error) = handle.link().del_ifindex(index).execute().await
                 {
                     tracing::warn!("cannot remove {}: {}", name(network), error_chain(&error));
                 }
@@ -97,7 +97,7 @@ async fn route_to_hub(handle: &Handle, network: Network, link: u32) -> Result<()
     add_address(handle, link, network.host()).await.map_err(fail("set this machine's address"))?;
     neighbour(handle, link, gateway, uplink_mac(0)).await.map_err(fail("set the hub as neighbour"))?;
     let mut route = route_through(gateway, link, Some(network.block()), Some(network.host()));
-    route.header.flags |= RouteFlags::Onlink;
+    route.header.flags |= RouteFlags::OnLink;
     handle.route().add(route).execute().await.map_err(fail("route to the nodes"))
 }
 
@@ -124,7 +124,7 @@ fn veth(network: Network, sandbox: u32) -> LinkMessage {
         LinkAttribute::Address(uplink_mac(1).to_vec()),
         LinkAttribute::LinkInfo(vec![
             LinkInfo::Kind(InfoKind::Veth),
-            LinkInfo::Data(InfoData::Veth(InfoVeth::Peer(peer))),
+            LinkInfo::Data(InfoData::Veth(vec![InfoVeth::Peer(peer)])),
         ]),
     ];
     message
@@ -132,8 +132,6 @@ fn veth(network: Network, sandbox: u32) -> LinkMessage {
 
 /// Returns the address blocks that this machine already routes, except for the default route.
 async fn routes(handle: &Handle, family: Family) -> Result<Vec<(IpAddr, u8)>, UplinkError> {
-    let mut wanted = RouteMessageBuilder::<IpAddr>::new().build();
-    wanted.header.address_family = address_family(family);
     let destination = |route: RouteMessage| {
         let base = route.attributes.iter().find_map(|attribute| match attribute {
             RouteAttribute::Destination(RouteAddress::Inet(base)) => Some(IpAddr::V4(*base)),
@@ -142,11 +140,12 @@ async fn routes(handle: &Handle, family: Family) -> Result<Vec<(IpAddr, u8)>, Up
         });
         base.map(|base| (base, route.header.destination_prefix_length))
     };
-    let listed: Result<Vec<_>, _> = handle.route().get(wanted).execute().try_collect().await;
+    let listed: Result<Vec<_>, _> =
+        handle.route().dump().match_family(address_family(family)).execute().try_collect().await;
     let listed = listed.map_err(|source| UplinkError::Route { what: "list the routes", source })?;
     Ok(listed.into_iter().filter_map(destination).filter(|(_, prefix)| *prefix > 0).collect())
 }
 
 fn is_errno(error: &rtnetlink::Error, errno: i32) -> bool {
-    matches!(error, rtnetlink::Error::NetlinkError(message) if message.raw_code() == -errno)
+    matches!(error, rtnetlink::Error::NetlinkError(message) if message.code == -errno)
 }

@@ -42,7 +42,7 @@ impl Certificate {
     pub fn secure(&self, plain: Connector) -> Connector {
         let mut roots = RootCertStore::empty();
         roots.add(self.signed.der().clone()).expect("the certificate is well formed");
-        let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        let config = ClientConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .expect("ring supports the default versions")
             .with_root_certificates(roots)
@@ -59,6 +59,11 @@ impl Certificate {
     }
 }
 
+#[expect(deprecated, reason = "ring has no post-quantum key exchange, but is the only provider (Cargo.toml)")]
+fn provider() -> Arc<rustls::crypto::CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
 #[cfg(test)]
 mod tests {
     use futures::FutureExt as _;
@@ -70,7 +75,7 @@ mod tests {
     #[tokio::test]
     async fn only_the_certificate_of_the_testnet_is_trusted() {
         let Certificate { signed, key } = Certificate::of(1);
-        let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        let config = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()

@@ -136,9 +136,14 @@ impl<'a> Client<'a> {
             )));
         }
         let roots = found.certs.iter().map(|der| Certificate::from_der(der).to_owned()).collect();
+        #[expect(
+            deprecated,
+            reason = "ring has no post-quantum key exchange, but is the only provider (Cargo.toml)"
+        )]
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
         Ok(TlsConfig::builder()
             .root_certs(RootCerts::Specific(Arc::new(roots)))
-            .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .unversioned_rustls_crypto_provider(provider)
             .build())
     }
 

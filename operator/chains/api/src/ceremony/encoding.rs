@@ -7,7 +7,7 @@ use crate::{ArtifactFile, FilePatch};
 
 impl CeremonyJob {
     pub fn encode(&self) -> Result<Vec<u8>, CeremonyError> {
-        Ok(postcard::to_stdvec(self)?)
+        Ok(postcard::to_vec(self)?)
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, CeremonyError> {
@@ -16,7 +16,7 @@ impl CeremonyJob {
 
     /// Encodes a [result](Self::result). The encoding is never larger than the result's limit.
     pub fn encode_result(result: &[Vec<ArtifactFile>]) -> Result<Vec<u8>, CeremonyError> {
-        Ok(postcard::to_stdvec(result)?)
+        Ok(postcard::to_vec(result)?)
     }
 
     pub fn decode_result(bytes: &[u8]) -> Result<Vec<Vec<ArtifactFile>>, CeremonyError> {
@@ -26,37 +26,33 @@ impl CeremonyJob {
     /// Returns a hash of everything that determines the result. It leaves out programs and images, because a
     /// testnet keeps its genesis when it gets a new version.
     pub fn fingerprint(&self) -> Result<String, CeremonyError> {
-        let add_patch = |patch: &FilePatch, hasher: blake3::Hasher| {
-            postcard::to_io(&("patch", &patch.path, patch.format, &patch.edits), hasher)
-        };
-        let mut hasher = postcard::to_io(&(&self.nodes, &self.ceremony.folders), blake3::Hasher::new())?;
+        let encode_patch =
+            |patch: &FilePatch| postcard::to_vec(&("patch", &patch.path, patch.format, &patch.edits));
+        let mut hasher = blake3::Hasher::new();
+        hasher.update(&postcard::to_vec(&(&self.nodes, &self.ceremony.folders))?);
         for step in &self.ceremony.steps {
-            hasher = match step {
+            hasher.update(&match step {
                 CeremonyStep::Run(CeremonyCommand { folder, words, environment, .. }) => {
-                    postcard::to_io(&("run", folder, words.get(1..), environment), hasher)
+                    postcard::to_vec(&("run", folder, words.get(1..), environment))
                 }
                 CeremonyStep::Fallback(CeremonyCommand { words, .. }) => {
-                    postcard::to_io(&("otherwise", words.get(1..)), hasher)
+                    postcard::to_vec(&("otherwise", words.get(1..)))
                 }
-                CeremonyStep::Merge { from, to } => postcard::to_io(&("merge", from, to), hasher),
-                CeremonyStep::Replace { file, text, by } => {
-                    postcard::to_io(&("replace", file, text, by), hasher)
-                }
-                CeremonyStep::Copy { from, to } => postcard::to_io(&("copy", from, to), hasher),
-                CeremonyStep::Write(file) => postcard::to_io(&("write", file), hasher),
-                CeremonyStep::Patch(patch) => add_patch(patch, hasher),
+                CeremonyStep::Merge { from, to } => postcard::to_vec(&("merge", from, to)),
+                CeremonyStep::Replace { file, text, by } => postcard::to_vec(&("replace", file, text, by)),
+                CeremonyStep::Copy { from, to } => postcard::to_vec(&("copy", from, to)),
+                CeremonyStep::Write(file) => postcard::to_vec(&("write", file)),
+                CeremonyStep::Patch(patch) => encode_patch(patch),
                 CeremonyStep::Bech32 { file, prefix_from, key } => {
-                    postcard::to_io(&("bech32", file, prefix_from, key), hasher)
+                    postcard::to_vec(&("bech32", file, prefix_from, key))
                 }
-                CeremonyStep::EthereumGenesis(settings) => {
-                    postcard::to_io(&("ethereumGenesis", settings), hasher)
-                }
-            }?;
+                CeremonyStep::EthereumGenesis(settings) => postcard::to_vec(&("ethereumGenesis", settings)),
+            }?);
         }
         for patches in &self.ceremony.patches {
-            hasher = postcard::to_io("node", hasher)?;
+            hasher.update(&postcard::to_vec("node")?);
             for patch in patches {
-                hasher = add_patch(patch, hasher)?;
+                hasher.update(&encode_patch(patch)?);
             }
         }
         Ok(hasher.finalize().to_string())

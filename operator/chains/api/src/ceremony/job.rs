@@ -1,5 +1,6 @@
 //! Runs a ceremony in a folder and collects its result, in the same way on one machine and in a pod.
 
+use std::convert::Infallible;
 use std::{
     fs,
     io::{self, ErrorKind, Write as _},
@@ -56,8 +57,10 @@ pub enum CeremonyError {
         limit >> 20
     )]
     TooLarge { nodes: String, limit: usize },
-    #[error("the data of `setup` cannot be encoded or decoded")]
-    Encoding(#[from] postcard::Error),
+    #[error("the data of `setup` cannot be encoded")]
+    Encoding(#[from] postcard::SerializerError<Infallible, Infallible>),
+    #[error("the data of `setup` cannot be decoded")]
+    Decoding(#[from] postcard::DeserializerError<postcard::UnexpectedEnd, Infallible>),
 }
 
 fn cannot(what: String) -> impl FnOnce(io::Error) -> CeremonyError {
@@ -122,7 +125,7 @@ impl CeremonyJob {
         let mut files = Vec::new();
         collect(root, Path::new(""), &mut files, &mut max_bytes)
             .map_err(cannot(format!("read {}", root.display())))?;
-        Ok(postcard::to_stdvec(&files)?)
+        Ok(postcard::to_vec(&files)?)
     }
 
     /// Creates the folder `root`, which must not exist, from the output of [`Self::pack`].
