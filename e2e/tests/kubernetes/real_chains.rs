@@ -97,10 +97,12 @@ fn ethereum_passes_a_split_with_an_image_for_each_client() {
     let cluster = &place.here.cluster;
     cluster.load_image("registry.example/geth:v1", &[(geth().as_path(), "geth".to_owned())], "0:0");
     let start_script = lodestar();
-    let tools = ["node", "sh", "dirname", "readlink"].map(|name| (installed(name), name));
+    let node = start_script.with_file_name("runtime/node").canonicalize().unwrap();
+    let tools = ["sh", "dirname", "readlink"].map(|name| (installed(name), name));
     // A native module loads this library, which Node.js itself does not need.
     let library = format!("/lib/{ARCH}-linux-gnu/librt.so.1");
     let mut files: Vec<_> = tools.iter().map(|(file, name)| (file.as_path(), (*name).to_owned())).collect();
+    files.push((&node, "node".to_owned()));
     files.extend(["/bin/sh", library.as_str()].map(|file| (Path::new(file), file[1..].to_owned())));
     files.push((start_script.parent().expect("the script is next to its modules"), String::new()));
     cluster.load_image("registry.example/lodestar:v1", &files, "1000:1000");

@@ -136,7 +136,7 @@ fn the_commands_of_the_ethereum_guide_end_as_it_says() {
 fn a_node_starts_from_the_genesis_of_another_generator_and_reads_keystores() {
     let lab = lab();
     let generator = r#"
-NODE_BACKEND=js node --input-type=module - "$@" <<'END'
+NODE_BACKEND=js MODULES/../runtime/node --input-type=module - "$@" <<'END'
 import fs from "node:fs";
 import {createIChainForkConfig} from "MODULES/@lodestar/config/lib/index.js";
 import {initDevState} from "MODULES/@lodestar/beacon-node/lib/node/utils/state.js";
