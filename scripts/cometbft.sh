@@ -17,7 +17,7 @@ if [ -d "$out" ]; then
     exit
 fi
 
-command -v go >/dev/null || { say "CometBFT is built with Go 1.26 or newer, which is not installed (https://go.dev/dl)"; exit 1; }
+command -v go >/dev/null || { say "CometBFT is built with Go 1.27 or newer, which is not installed (https://go.dev/dl)"; exit 1; }
 say "building CometBFT $version, once (about a minute and a half on two cores, 0.2 GB)"
 new=$(mktemp -d "$cache/cometbft.XXXXXX")
 trap 'rm -rf "$new"' EXIT

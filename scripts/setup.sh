@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that the build needs; with `cluster` those of the Kubernetes test cluster, with
-# `observe` Prometheus, a browser and Node.js.
+# `observe` Prometheus and a browser.
 # `chains` is for other chains' nodes, `images` for the tests and the benchmark of container images,
 # `kernels` for the soak on Debian's kernels, `dist` for the .deb, `check` for the gates.
 # Without root it prints the command to run.
@@ -48,8 +48,6 @@ for_observe() {
     # From Debian 13 on it is a package of its own.
     ! apt-cache show promtool 2>/dev/null | grep -q . || need promtool promtool
     need chromium chromium
-    need node nodejs
-    need npm npm
 }
 
 # The nodes of the chains that come with netsplit.

@@ -24,7 +24,7 @@ jobs:
     timeout-minutes: 120
     # Debian 12, as root. Testnets and the test cluster make namespaces, mounts and control groups.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     env:
       CARGO_INCREMENTAL: 0
@@ -36,6 +36,13 @@ jobs:
         with:
           go-version-file: e2e/cluster/tools/go.mod
           cache: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version-file: e2e/tools/package.json
+      # The builds of actions/setup-python need the runner's glibc, which is newer than the container's.
+      - uses: astral-sh/setup-uv@v7
+        with:
+          activate-environment: true
       - uses: actions/cache@v5
         with:
           path: |

@@ -67,7 +67,7 @@ build_module() { # MODULE FLAGS_OF_THE_LINKER FOLDER
 
 build_with_go() { # FOLDER
     command -v go >/dev/null \
-        || die "Kubernetes $minor is built with Go 1.26 or newer, which is not installed (https://go.dev/dl); with micromamba, 1.34 needs no build"
+        || die "Kubernetes $minor is built with Go 1.27 or newer, which is not installed (https://go.dev/dl); with micromamba, 1.34 needs no build"
     # Each compiler process ends within seconds, so it need not save memory.
     export CGO_ENABLED=0 GOWORK=off GOFLAGS=-buildvcs=false GOGC=400
     say "building the test cluster's programs, once (Kubernetes $release: about 10 minutes on two cores, 0.6 GB)"

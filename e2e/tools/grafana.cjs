@@ -5,7 +5,6 @@ const grafana = require("@grafana/data");
 
 // The library expects a browser, and Grafana's application to fill its registries.
 globalThis.window = globalThis;
-globalThis.navigator ??= { languages: ["en-US"] };
 grafana.standardTransformersRegistry.setInit(() =>
   [...new Set(Object.values(grafana.standardTransformers))]
     .filter((one, place, all) => all.findIndex(({ id }) => id === one.id) === place)

@@ -4,7 +4,7 @@
 set -euo pipefail
 here=$(dirname "${BASH_SOURCE[0]}")
 home=${XDG_CACHE_HOME:-$HOME/.cache}/netsplit/observe-node
-command -v node >/dev/null || { echo "node is not on the PATH: \`make setup-observe\` installs it" >&2; exit 1; }
+command -v node >/dev/null || { echo "these tests need Node.js 26 or newer, which is not on the PATH (https://nodejs.org)" >&2; exit 1; }
 mkdir -p "$home"
 (
     flock 9
@@ -13,10 +13,7 @@ mkdir -p "$home"
         cp "$here"/{package.json,package-lock.json,.npmrc} "$home"
         cd "$home"
         npm ci --loglevel=error
-        # As one file, since it requires ES modules, which Debian 12's Node.js 18 cannot do.
-        node_modules/.bin/esbuild @grafana/data --bundle --platform=node --format=cjs --log-level=error --outfile=bundled/@grafana/data.js
-        rm -r node_modules
         cp package-lock.json installed.json
     fi
 ) 9>"$home/lock" >&2 </dev/null
-NODE_PATH=$home/bundled exec node "$@"
+NODE_PATH=$home/node_modules exec node "$@"

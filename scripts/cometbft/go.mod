@@ -1,6 +1,6 @@
 module netsplit.dev/scripts/cometbft
 
-go 1.26.8
+go 1.27
 
 tool (
 	github.com/cometbft/cometbft/abci/cmd/abci-cli

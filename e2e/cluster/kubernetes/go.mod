@@ -1,6 +1,6 @@
 module netsplit.dev/e2e/cluster/kubernetes
 
-go 1.26.8
+go 1.27
 
 require (
 	cel.dev/expr v0.25.1 // indirect

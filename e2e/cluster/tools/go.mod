@@ -1,6 +1,6 @@
 module netsplit.dev/e2e/cluster/tools
 
-go 1.26.8
+go 1.27
 
 tool (
 	github.com/coredns/coredns
