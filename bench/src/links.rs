@@ -305,8 +305,8 @@ async fn measure_matrix(plan: &Plan) -> Result<Matrix> {
     backend.set_links(base.clone()).await?;
     let apply = ms(started);
     let mut change = Vec::new();
-    for round in 0..plan.changes {
-        let row = all_links(round, 1).into_iter().filter(|link| link.from == idle_nodes.names[round]);
+    for (round, name) in idle_nodes.names[..plan.changes].iter().enumerate() {
+        let row = all_links(round, 1).into_iter().filter(|link| link.from == *name);
         let table = LinksRequest { faulted: row.collect(), ..base.clone() };
         let started = Instant::now();
         backend.set_links(table).await?;

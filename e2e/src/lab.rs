@@ -551,7 +551,7 @@ impl Drop for Background {
 }
 
 fn read(file: &Path) -> String {
-    fs::read(file).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default()
+    fs::read(file).map_or_default(|bytes| String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// Returns the RocksDB library that a node loads, or `None` if RocksDB is linked statically.

@@ -56,7 +56,7 @@ pub fn a_download_outlasts_a_liar_a_cut_and_a_crash(place: &impl Place) {
     let ended = get.wait(4 * place.limit());
     assert!(fs::read_to_string(lab.work().join("copy.txt")).is_ok_and(|copy| copy == text), "{ended:#?}");
     assert!(lab.ok(&["logs", "middle-0"]).contains("wrong piece of a file"));
-    assert!(lab.ok(&["files", "get", id, "--nodes", "far", "--output", "-"]) == text);
+    assert_eq!(lab.ok(&["files", "get", id, "--nodes", "far", "--output", "-"]), text);
     lab.ok(&["files", "rm", id, "--nodes", "far"]);
     assert_eq!(stored(), None);
 }

@@ -183,7 +183,7 @@ impl<'a> Installed<'a> {
     pub fn leader(&self) -> String {
         let holder = self.get("lease/netsplit-operator", ".spec.holderIdentity");
         // The holder's identity is the pod's name followed by a suffix for the process.
-        holder.rsplit_once('-').map(|(pod, _)| pod.to_owned()).unwrap_or_default()
+        holder.rsplit_once('-').map_or_default(|(pod, _)| pod.to_owned())
     }
 
     /// Waits until an event has this text.

@@ -34,7 +34,7 @@ impl About {
             genesis_hash: bytes_of(&self.chain_id),
             peers: self.net.peers().into_iter().map(peer).collect(),
             uptime_ms: self.started.elapsed().as_millis() as u64,
-            validator_address: self.validator.map(|key| key.to_string()).unwrap_or_default(),
+            validator_address: self.validator.map_or_default(|key| key.to_string()),
             node_key: self.node_key.to_string(),
             time_ms: (self.clock)(),
             cpu_ms: ClockId::CLOCK_PROCESS_CPUTIME_ID

@@ -54,7 +54,7 @@ pub(crate) fn final_block(block: &FinalBlock, with_transactions: bool) -> wire::
         final_at_ms: block.own.final_at_ms,
         state_root: bytes_of(&block.state_root),
         size_bytes: block.size as u32,
-        executed_root: block.own.executed_root.as_ref().map(bytes_of).unwrap_or_default(),
+        executed_root: block.own.executed_root.as_ref().map_or_default(bytes_of),
     }
 }
 
@@ -62,9 +62,9 @@ pub(crate) fn peer(peer: PeerStatus) -> wire::Peer {
     wire::Peer {
         name: peer.name,
         key: peer.key.to_string(),
-        address: peer.address.map(|address| address.to_string()).unwrap_or_default(),
+        address: peer.address.map_or_default(|address| address.to_string()),
         classes: peer.classes.iter().map(|class| class.name().to_owned()).collect(),
-        direction: peer.direction.map(|direction| direction.name().to_owned()).unwrap_or_default(),
+        direction: peer.direction.map_or_default(|direction| direction.name().to_owned()),
         last_error: peer.last_error.unwrap_or_default(),
     }
 }

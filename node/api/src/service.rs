@@ -190,8 +190,7 @@ impl<S: Store + 'static> Node for NodeService<S> {
         &self,
         _: Request<wire::TakeSightingsRequest>,
     ) -> Result<Response<wire::Sightings>, Status> {
-        let sightings =
-            self.context.attacker.as_ref().map(|attacker| attacker.take_sightings()).unwrap_or_default();
+        let sightings = self.context.attacker.as_ref().map_or_default(|attacker| attacker.take_sightings());
         Ok(Response::new(wire::Sightings { sightings }))
     }
 }

@@ -273,7 +273,7 @@ impl Peer {
             name: self.name.clone(),
             key,
             address: self.session.as_ref().map(|session| session.address),
-            classes: self.session.as_ref().map(|session| session.classes_up()).unwrap_or_default(),
+            classes: self.session.as_ref().map_or_default(|session| session.classes_up()),
             direction: self.direction(),
             has_served: self
                 .session

@@ -189,7 +189,7 @@ impl LoadMark {
         let deadline = Instant::now() + SUSPENDED_WITHIN;
         loop {
             let object = self.object().await?;
-            let conditions = object.status.map(|status| status.conditions).unwrap_or_default();
+            let conditions = object.status.map_or_default(|status| status.conditions);
             let for_us = conditions.iter().any(|condition| {
                 condition.type_ == LOAD_MADE_WAY
                     && condition.status == crd::ConditionStatus::True

@@ -132,10 +132,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
             state: node_state(&node.name, pod),
             // The process is on another machine.
             pid: 0,
-            address: pod
-                .and_then(|pod| pod_address(pod, ip_family))
-                .map(|ip| ip.to_string())
-                .unwrap_or_default(),
+            address: pod.and_then(|pod| pod_address(pod, ip_family)).map_or_default(|ip| ip.to_string()),
             height: metrics.height,
             final_height: metrics.final_height,
             lowest_height: metrics.lowest_height,

@@ -153,7 +153,7 @@ fn fields(testnet: &Testnet) -> BTreeMap<String, Value> {
         for (name, value) in chain.iter().flat_map(|chain| chain.parameters_for(named)) {
             fields.insert(format!("{field}.parameters.{name}"), serde_json::json!(value));
         }
-        let digest = chain.map(|chain| format!(" {}", chain.digest())).unwrap_or_default();
+        let digest = chain.map_or_default(|chain| format!(" {}", chain.digest()));
         fields.insert(field, format!("{}{digest}", named.as_str()).into());
     }
     for group in testnet.nodes.iter().filter(|group| testnet.own_chain(group).is_none()) {

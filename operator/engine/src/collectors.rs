@@ -144,7 +144,7 @@ impl Collector for Load {
     fn collect(&mut self, snapshot: &Snapshot<'_>, _: &mut State, observed: &mut Observed) {
         observed.accepted.clone_from(&snapshot.accepted);
         observed.committed_by_height =
-            snapshot.load.as_ref().map(|load| load.committed_by_height.clone()).unwrap_or_default();
+            snapshot.load.as_ref().map_or_default(|load| load.committed_by_height.clone());
         observed.load = snapshot.load.as_ref().map(|load| LoadObserved {
             committed: load.committed,
             failed: load.failed,
@@ -250,7 +250,7 @@ impl Collector for Tree {
         if !state.has_blocks() {
             *self = Self::default();
         }
-        let chain = snapshot.session.observer().map(|observer| observer.chain(FINALS)).unwrap_or_default();
+        let chain = snapshot.session.observer().map_or_default(|observer| observer.chain(FINALS));
         observed.branches = self.see(&snapshot.honest(), &chain.blocks);
         if snapshot.valid.expect.iter().any(|expected| matches!(expected, ValidExpectation::Converge { .. }))
         {

@@ -192,7 +192,7 @@ impl Tree {
             branch.reverse();
             branch
         };
-        let mut won = self.tip.as_ref().map(&mut take).unwrap_or_default();
+        let mut won = self.tip.as_ref().map_or_default(&mut take);
         // Below a gap in what was seen, the winner is not known.
         let floor = won.first().map_or(u64::MAX, |first| first.height);
         let mut lost: Vec<_> = self.blocks.keys().rev().map(take).collect();

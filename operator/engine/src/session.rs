@@ -390,7 +390,7 @@ impl Session {
 
     /// Returns the nodes as they were last observed.
     pub fn views(&self) -> Vec<NodeView> {
-        self.observer.get().map(|observer| observer.nodes()).unwrap_or_default()
+        self.observer.get().map_or_default(|observer| observer.nodes())
     }
 
     /// Returns the observer, or `None` until the nodes are followed.
@@ -469,7 +469,7 @@ impl Session {
                 _ => ConductObserved::Honest,
             };
         }
-        observed.guesses = self.extras.spies.as_ref().map(|spies| spies.guesses()).unwrap_or_default();
+        observed.guesses = self.extras.spies.as_ref().map_or_default(|spies| spies.guesses());
         let links = self.faults.links_seen();
         let exchanged = self.identities.exchanged(views);
         observed.link_lateness = links.review.base_lateness.filter(|_| exchanged.is_none());

@@ -62,7 +62,7 @@ impl Ran {
         } else {
             format!("{} in {}", self.program, with_overlay(&self.image, &self.overlay))
         };
-        let sidecar = self.sidecar.as_ref().map(|name| format!("{name} of ")).unwrap_or_default();
+        let sidecar = self.sidecar.as_ref().map_or_default(|name| format!("{name} of "));
         vec![
             sidecar + &netsplit_backend::first_few(&self.nodes, 8),
             format!("{:.1} s", self.from_ms as f64 / 1_000.0),

@@ -210,7 +210,7 @@ fn describe(fault: &Fault, follows_previous: bool) -> String {
         Fault { height: Some(height), .. } => format!("at height {height}"),
         Fault { log: Some(log), .. } => format!("at the line `{}`", log.seen),
         Fault { after: Some(other), .. } => {
-            let wait = fault.wait.map(|wait| format!("{} ", format_duration(wait))).unwrap_or_default();
+            let wait = fault.wait.map_or_default(|wait| format!("{} ", format_duration(wait)));
             let other = if follows_previous { "the previous fault" } else { other };
             match fault.awaits {
                 Some(Milestone::Progress) => format!("{wait}after the first new block since {other}"),
@@ -221,7 +221,7 @@ fn describe(fault: &Fault, follows_previous: bool) -> String {
         Fault { halt: Some(halt), .. } => format!("at the halt before height {}", halt.height),
         _ => format!("at {}", format_duration(fault.at)),
     };
-    let times = fault.repeat.map(|repeat| format!(", {repeat} times")).unwrap_or_default();
+    let times = fault.repeat.map_or_default(|repeat| format!(", {repeat} times"));
     let kill =
         fault.kill_after.map(|time| format!(", with a kill {} into the shutdown", format_duration(time)));
     let kill = kill.unwrap_or_default();

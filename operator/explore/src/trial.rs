@@ -173,14 +173,14 @@ impl Trial {
         self,
         lines_of: impl Fn(&str) -> Option<&'a [String]>,
     ) -> Self {
-        self.describe_crashes(|node| lines_of(node).map(crash::messages_in_any_build).unwrap_or_default())
+        self.describe_crashes(|node| lines_of(node).map_or_default(crash::messages_in_any_build))
     }
 
     /// Replaces each crash with one failure for each of its messages.
     fn describe_crashes(self, messages_of: impl Fn(&str) -> Vec<String>) -> Self {
         let Self::Failed(failures) = self else { return self };
         let describe = |failure: Failure| {
-            let messages = failure.facts.exited_node().map(&messages_of).unwrap_or_default();
+            let messages = failure.facts.exited_node().map_or_default(&messages_of);
             if messages.is_empty() {
                 return vec![failure];
             }
@@ -302,7 +302,7 @@ fn failures(verdict: &Verdict) -> Vec<Failure> {
 /// Returns the failure for a problem that needs no expectation. The symptom of an exit is only its status,
 /// because the logged line contains times and heights.
 pub(crate) fn unconditional(Problem { reason, text, facts, .. }: Problem) -> Failure {
-    let what = facts.exit.as_ref().map(|exit| exit.status.to_string()).unwrap_or_default();
+    let what = facts.exit.as_ref().map_or_default(|exit| exit.status.to_string());
     Failure {
         symptom: Symptom { reason, what },
         detail: text,

@@ -57,7 +57,7 @@ impl Variation {
         for group in &mut testnet.nodes {
             let Some(values) = self.parameters.get(&group.name) else { continue };
             let name = group.chain.as_ref().unwrap_or(&testnet.chain).as_str().to_owned();
-            let mut parameters = group.chain.as_ref().map(|own| own.parameters().clone()).unwrap_or_default();
+            let mut parameters = group.chain.as_ref().map_or_default(|own| own.parameters().clone());
             parameters.extend(values.clone());
             group.chain = Some(Chain::WithParameters { name, parameters });
         }

@@ -178,7 +178,7 @@ impl Emulator {
             LinkEvidence {
                 configured,
                 measure,
-                counters: shaped.map(|link| link.counters).unwrap_or_default(),
+                counters: shaped.map_or_default(|link| link.counters),
                 late_us: shaped.map_or(0, |link| link.late_us),
             }
         };

@@ -36,7 +36,7 @@ impl EventLog {
             of_faults(&last.faults, &now.faults),
             of_nodes(layout, &last.nodes, &now.nodes),
             of_chain(&last.chain, &now.chain).into_iter().collect(),
-            now.run.as_ref().map(|run| of_run(last.run.as_ref(), run)).unwrap_or_default(),
+            now.run.as_ref().map_or_default(|run| of_run(last.run.as_ref(), run)),
         ];
         let at_ms = now.chain.now_ms;
         self.events.extend(news.into_iter().flatten().map(|(tone, text)| Event { at_ms, tone, text }));

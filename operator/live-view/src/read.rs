@@ -71,7 +71,7 @@ pub(crate) fn views(session: &Session) -> Vec<NodeView> {
 }
 
 pub(crate) fn chain_view(session: &Session) -> ChainView {
-    session.observer().map(|observer| observer.chain(BLOCKS_SHOWN)).unwrap_or_default()
+    session.observer().map_or_default(|observer| observer.chain(BLOCKS_SHOWN))
 }
 
 pub(crate) fn chain(session: &Session) -> Chain {
@@ -100,8 +100,7 @@ pub(crate) fn chain(session: &Session) -> Chain {
 /// because that happens without any fault.
 fn lasting_branches(session: &Session, views: &[NodeView]) -> Vec<Branch> {
     let counts = |(node, view): &(usize, &NodeView)| view.following && session.plan.nodes[*node].is_honest();
-    let finals =
-        || session.observer().map(|observer| observer.chain(branches::FINALS).blocks).unwrap_or_default();
+    let finals = || session.observer().map_or_default(|observer| observer.chain(branches::FINALS).blocks);
     let found = branches::of(views.iter().enumerate().filter(counts), finals);
     let is_long = |branch: &&Branch| branch.after.is_none_or(|after| branch.height > after + 1);
     let is_cut = || active_faults(session).iter().any(|fault| fault.effect.cut().is_some());

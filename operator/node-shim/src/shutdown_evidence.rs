@@ -228,7 +228,7 @@ fn is_temporary(pid: Pid, descriptor: &Path, old: Channel) -> bool {
 
 fn relays_behind(descriptor: &Path, readers: &Readers) -> Vec<Pid> {
     let pipe = Channel::of(descriptor).filter(|channel| !channel.is_file);
-    pipe.map(|pipe| readers.downstream_of(pipe)).unwrap_or_default()
+    pipe.map_or_default(|pipe| readers.downstream_of(pipe))
 }
 
 fn is_faithful_relay(pid: Pid) -> bool {

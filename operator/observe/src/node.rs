@@ -111,7 +111,7 @@ impl Inner {
     fn check_fall(&mut self, reported: u64, now_ms: u64) {
         let from = self.view.final_height;
         let fall = Fall { from, to: reported, shown_at_ms: self.awaited.since_ms, at_ms: now_ms };
-        let fall = Some(fall).filter(|_| self.has_streamed && reported < from);
+        let fall = (self.has_streamed && reported < from).then_some(fall);
         match (self.suspected_fall, fall) {
             (Some(first), Some(again)) if first.from == again.from => {
                 self.fall = Some(Fall { to: first.to.min(again.to), ..first });

@@ -332,7 +332,7 @@ impl Watch {
             nodes: nodes.collect(),
             faults,
             loses_recent_blocks: self.shared.config.loses_recent_blocks,
-            host: self.host.as_mut().map(|host| host.sampler.pressure(&mut host.cursor)).unwrap_or_default(),
+            host: self.host.as_mut().map_or_default(|host| host.sampler.pressure(&mut host.cursor)),
             ..Observed::default()
         }
     }

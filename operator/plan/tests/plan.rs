@@ -202,7 +202,7 @@ proptest! {
                     prop_assert!(row.links.jitter.unwrap_or_default() <= latency);
                 }
                 let row = at_base.iter().find(|row| (row.from, row.to) == (from, to));
-                let links = row.map(|row| row.links).unwrap_or_default();
+                let links = row.map_or_default(|row| row.links);
                 prop_assert_eq!(links, base.link(from, to));
                 prop_assert_eq!(links.latency.unwrap_or_default(), expected.latency(&[], from, to));
                 assert_shares(expected.shares(&[], from, to), &links);

@@ -90,7 +90,7 @@ impl BaseLinks {
     /// Returns the rows of the pack or the matrix, or no rows if the links do not depend on regions.
     pub fn rows(&self) -> Vec<MatrixRow> {
         match (&self.regions, &self.matrix) {
-            (Some(name), _) => wan::table(name).map(|table| table.rows.clone()).unwrap_or_default(),
+            (Some(name), _) => wan::table(name).map_or_default(|table| table.rows.clone()),
             (None, Some(Matrix::Rows(rows))) => rows.clone(),
             (None, Some(Matrix::File(_)) | None) => Vec::new(),
         }

@@ -17,9 +17,8 @@ pub(crate) fn of(node: &NodeStatus, software: &[Ran]) -> Vec<control::Process> {
             last_exit: node
                 .runs
                 .last_exit(&process.name)
-                .map(|exit| exits::convert(exit).status.to_string())
-                .unwrap_or_default(),
-            version: ran.map(|ran| ran.version.clone()).unwrap_or_default(),
+                .map_or_default(|exit| exits::convert(exit).status.to_string()),
+            version: ran.map_or_default(|ran| ran.version.clone()),
             program: process.software.program.clone(),
             image: process.software.image.clone(),
             digest: process.software.digest.clone(),

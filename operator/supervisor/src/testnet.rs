@@ -92,7 +92,7 @@ impl Testnet {
         let images = spec.in_images.then(|| Arc::new(PinnedImages::new(dir.clone())));
         let config = LocalConfig {
             images: images.clone().map(|images| images as _),
-            family: spec.ip_family.map(family).unwrap_or_default(),
+            family: spec.ip_family.map_or_default(family),
             block: addresses.block_of(&dir.name),
             ports: PeerPorts { spares_api: chain.ports(0).are_known, ..PeerPorts::default() },
             ..config
@@ -352,7 +352,7 @@ impl Testnet {
                 role: planned.role.as_str().to_owned(),
                 state: status.map_or_else(|| "starting".to_owned(), node_state),
                 pid: status.and_then(|status| status.pid).unwrap_or_default(),
-                address: members.places.get(index).map(|place| place.address.to_string()).unwrap_or_default(),
+                address: members.places.get(index).map_or_default(|place| place.address.to_string()),
                 height: view.map_or(0, |view| view.height),
                 final_height: view.map_or(0, netsplit_observe::NodeView::held_height),
                 lowest_height: view.and_then(|view| view.lowest_height).unwrap_or(0),
@@ -368,7 +368,7 @@ impl Testnet {
                 image: ran.image.clone(),
                 digest: ran.digest.clone(),
                 overlay: ran.overlay.clone().into_iter().collect(),
-                processes: status.map(|status| crate::processes::of(status, &software)).unwrap_or_default(),
+                processes: status.map_or_default(|status| crate::processes::of(status, &software)),
                 exit: status.and_then(cause_of_exit).unwrap_or_default(),
                 files: status.into_iter().flat_map(|status| status.runs.files.clone()).collect(),
             }

@@ -63,7 +63,7 @@ impl Agreement {
 
     pub fn reported(&self, name: &str) -> Reported {
         let place = self.names.iter().position(|known| known == name);
-        place.map(|place| self.reported[place].clone()).unwrap_or_default()
+        place.map_or_default(|place| self.reported[place].clone())
     }
 
     /// Returns the highest final height of any node.

@@ -181,7 +181,7 @@ impl<S: Store> Consensus for Pow<S> {
         });
         wire::Status {
             unfinal: unfinal.collect(),
-            tip_id: self.engine.tip().map(|tip| bytes(tip.id())).unwrap_or_default(),
+            tip_id: self.engine.tip().map_or_default(|tip| bytes(tip.id())),
             hashes: self.engine.counts.hashes,
             attack_acts: self.engine.counts.withheld,
             ..wire::Status::default()

@@ -72,7 +72,7 @@ impl Adjustable {
             *set
         });
         let set = set.filter(|set| !set.lease_left.is_zero());
-        let setting = set.map(|set| set.setting).unwrap_or_default();
+        let setting = set.map_or_default(|set| set.setting);
         Reading {
             time_ms: (self.right)().saturating_add_signed(setting.offset_ms),
             setting,

@@ -164,7 +164,7 @@ where
 }
 
 fn not_ours(kind: &str, name: &str, owner: Option<String>) -> BackendError {
-    let by = owner.map(|owner| format!(" but to {owner}")).unwrap_or_default();
+    let by = owner.map_or_default(|owner| format!(" but to {owner}"));
     BackendError::Refused(format!(
         "the {kind} {name} does not belong to this testnet{by}, and is not changed: rename the testnet or its group, or \
          delete the {kind} if neither it nor its data and volumes are needed"

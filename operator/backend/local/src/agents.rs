@@ -320,7 +320,7 @@ impl AgentTask {
                 let request = Request::SetLinks { update: update.clone() };
                 let response = agent.call(&request, &[]).await.map_err(CommandError::Agent)?;
                 done(response).map_err(CommandError::Refused)?;
-                let before = self.links.take().map(|links| links.table).unwrap_or_default();
+                let before = self.links.take().map_or_default(|links| links.table);
                 self.links = Some(DesiredLinks { table: update.clone().onto(&before), deadline });
                 Ok(Answer::Done)
             }
@@ -393,7 +393,7 @@ impl AgentTask {
     /// Adds evidence that the agent does not have: its restarts, and cuts that ended while no agent ran.
     fn complete(&self, mut evidence: Vec<CutEvidence>) -> Vec<CutEvidence> {
         for desired in &self.desired {
-            let notes = self.notes.get(&desired.cut.id).map(Vec::as_slice).unwrap_or_default();
+            let notes = self.notes.get(&desired.cut.id).map_or_default(Vec::as_slice);
             // The last entry is current, since an id may be used again.
             match evidence.iter_mut().rfind(|known| known.id == desired.cut.id) {
                 Some(known) => known.problems.extend(notes.iter().cloned()),

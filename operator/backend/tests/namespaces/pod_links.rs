@@ -172,7 +172,7 @@ pub(crate) async fn a_killed_or_hanging_agent_of_a_pod_leaves_links_unshaped_and
     kill(agent, Signal::SIGCONT).unwrap();
     until_takes(&pods.lab, 0, 1, 90).await;
     until("the agent reports that it stood still", async || {
-        let faults = links.links().map(|known| known.faults).unwrap_or_default();
+        let faults = links.links().map_or_default(|known| known.faults);
         faults.iter().any(|fault| fault.contains("stalled 1 times") && fault.contains("pod of n1"))
     })
     .await;

@@ -142,18 +142,18 @@ impl Shared {
             expressions,
             group_versions,
             evaluator: Evaluator::default(),
-            memory: first.map(|first| first.memory.clone()).unwrap_or_default(),
+            memory: first.map_or_default(|first| first.memory.clone()),
             variables,
             wallet,
             expected,
-            names: first.map(|first| Arc::clone(&first.names)).unwrap_or_default(),
-            load_complaint: first.map(|first| Arc::clone(&first.load_complaint)).unwrap_or_default(),
+            names: first.map_or_default(|first| Arc::clone(&first.names)),
+            load_complaint: first.map_or_default(|first| Arc::clone(&first.load_complaint)),
             load_results: node::LoadResults::default(),
             misbehaviour,
-            unusable: first.map(|first| Arc::clone(&first.unusable)).unwrap_or_default(),
+            unusable: first.map_or_default(|first| Arc::clone(&first.unusable)),
             prepared_height: first
                 .map_or_else(|| Arc::new(Mutex::new(Some(0))), |first| Arc::clone(&first.prepared_height)),
-            sequence: first.map(|first| Arc::clone(&first.sequence)).unwrap_or_default(),
+            sequence: first.map_or_default(|first| Arc::clone(&first.sequence)),
             trace,
         })
     }

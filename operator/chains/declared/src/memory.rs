@@ -90,7 +90,7 @@ impl Reservation {
         let limit = pool.limit.load(Relaxed);
         let is_guaranteed = held.load(Relaxed) + bytes <= GUARANTEED;
         let add = |total: usize| Some(total + bytes).filter(|total| is_guaranteed || *total <= limit);
-        pool.held.fetch_update(Relaxed, Relaxed, add).map_err(|_| Exhausted(limit))?;
+        pool.held.try_update(Relaxed, Relaxed, add).map_err(|_| Exhausted(limit))?;
         held.fetch_add(bytes, Relaxed);
         self.bytes += bytes;
         Ok(())

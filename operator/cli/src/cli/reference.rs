@@ -120,7 +120,7 @@ impl<'a> Entry<'a> {
     }
 
     fn after_help(&self) -> String {
-        self.command.get_after_help().map(ToString::to_string).unwrap_or_default()
+        self.command.get_after_help().map_or_default(ToString::to_string)
     }
 }
 

@@ -113,7 +113,7 @@ fn text_of_group(nodes: &[ListedPoints]) -> String {
         nodes.iter().enumerate().flat_map(|(n, node)| node.points.iter().map(move |it| (n, it)))
     {
         let process = Some(&point.process).filter(|name| *name != MAIN_PROCESS);
-        let text = before(point) + &process.map(|name| format!("  # by {name}")).unwrap_or_default();
+        let text = before(point) + &process.map_or_default(|name| format!("  # by {name}"));
         let row = points.iter().position(|(_, known, _)| *known == text).unwrap_or_else(|| {
             points.push((point.phase, text, vec![0; nodes.len()]));
             points.len() - 1

@@ -81,7 +81,7 @@ impl EventLog {
             faults: faults.filter(|fault| fault.owner == self.experiment).map(fault).collect(),
             nodes: testnet.iter().flat_map(|state| &state.nodes).map(node).collect(),
             timeline,
-            software: testnet.map(software).unwrap_or_default(),
+            software: testnet.map_or_default(software),
             ..RunOutcome::new(self.experiment.clone(), self.testnet.clone(), self.started_ms, verdict)
         }
     }

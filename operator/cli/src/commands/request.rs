@@ -263,7 +263,7 @@ impl Request {
         if testnet.is_none() {
             overrides::ensure_none_for(&self.overrides, self.testnet())?;
         }
-        let mut origins = testnet.map(overrides::origins).unwrap_or_default();
+        let mut origins = testnet.map_or_default(overrides::origins);
         origins.push(&self.asked.experiment.origin);
         overrides::ensure_used(&self.overrides, &origins)
     }

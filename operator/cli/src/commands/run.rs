@@ -461,7 +461,7 @@ impl<'a> Run<'a> {
             let known = state.and_then(|state| state.nodes.iter().find(|node| node.name == *name));
             logs.push(Log {
                 node: name.clone(),
-                state: known.map(|node| node.state.clone()).unwrap_or_default(),
+                state: known.map_or_default(|node| node.state.clone()),
                 bytes,
             });
         }

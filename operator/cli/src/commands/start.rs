@@ -162,7 +162,7 @@ async fn follow_start(
                 (deadline.at - began).as_secs(),
                 hints.into_iter().map(|hint| hint + "\n").collect::<String>(),
                 genesis.unwrap_or_default(),
-                testnet.as_ref().map(narrow_links).unwrap_or_default(),
+                testnet.as_ref().map_or_default(narrow_links),
             );
         };
         let Some(state) = next? else {
@@ -211,7 +211,7 @@ fn lacks_first_block(state: &State) -> bool {
 fn early_exit(node: &Node, log: &str) -> String {
     let lines: Vec<String> = log.lines().map(str::to_owned).collect();
     let cause = if node.exit.is_empty() { last_error(&lines) } else { Some(node.exit.as_str()) };
-    let cause = cause.map(|cause| format!(": {}", cause.trim_start_matches("error: "))).unwrap_or_default();
+    let cause = cause.map_or_default(|cause| format!(": {}", cause.trim_start_matches("error: ")));
     let subject = if node.final_height == 0 { "it" } else { "every node" };
     format!("{} {} before {subject} had a final block{cause}", node.name, node.state)
 }

@@ -59,7 +59,7 @@ impl StartProblems {
 
     /// Removes and returns the recent problem, to explain a timeout. The text is empty if there is none.
     pub fn take_recent(&mut self) -> String {
-        self.recent.take().map(|recent| recent.text).unwrap_or_default()
+        self.recent.take().map_or_default(|recent| recent.text)
     }
 
     /// Returns the recent problem if it was withheld.

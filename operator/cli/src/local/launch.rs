@@ -273,7 +273,7 @@ impl Start {
 pub async fn check(testnet: &Testnet) -> Result<()> {
     let demand = Demand {
         nodes: node_names(testnet).len(),
-        family: testnet.ip_family.map(family).unwrap_or_default(),
+        family: testnet.ip_family.map_or_default(family),
         links: testnet.links.is_some(),
         listeners: testnet.interpose.is_on(),
     };

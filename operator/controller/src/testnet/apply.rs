@@ -121,7 +121,7 @@ async fn revert_drift(
     followed: &Followed,
     facts: &Facts,
 ) -> Result<Action, Error> {
-    let since = |at: Option<Instant>| at.map(|at| at.elapsed()).unwrap_or_default();
+    let since = |at: Option<Instant>| at.map_or_default(|at| at.elapsed());
     if since(facts.looked) < CHECK_PAUSE {
         return Ok(Action::requeue(CHECK_PAUSE.saturating_sub(since(facts.looked))));
     }

@@ -56,7 +56,7 @@ async fn publish(client: &Client, chain: &Chain) -> kube::Result<Action> {
 
 fn status_of(chain: &Chain) -> ChainStatus {
     let generation = chain.metadata.generation;
-    let problems = chain.read().err().as_ref().map(sentences).unwrap_or_default();
+    let problems = chain.read().err().as_ref().map_or_default(sentences);
     let short = |mut text: String| {
         shorten(&mut text, MAX_MESSAGE);
         text

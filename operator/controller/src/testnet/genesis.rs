@@ -71,7 +71,7 @@ async fn pull_images(
         Pulls::Blocked(trouble) => Some(trouble),
         Pulls::Absent => {
             let built = draft()?;
-            let of_setup = built.ceremony.as_ref().map(|(job, _)| job.ceremony.images()).unwrap_or_default();
+            let of_setup = built.ceremony.as_ref().map_or_default(|(job, _)| job.ceremony.images());
             objects.start_pulls(&built.config, &built.objects, &of_setup).await?
         }
     };

@@ -333,7 +333,7 @@ impl Scan {
             // Only a process that has halted can show that it has resumed.
             if let Reader::Resume(fault) = self.patterns[index].reader {
                 let halt = self.patterns.iter().find(|pattern| pattern.reader == Reader::Fault(fault));
-                let halted = halt.map(|halt| halt.matched_by.clone()).unwrap_or_default();
+                let halted = halt.map_or_default(|halt| halt.matched_by.clone());
                 self.patterns[index].processes = Some(halted);
             }
             self.patterns[index].match_lines(&lines, self.replay);

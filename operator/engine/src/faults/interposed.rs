@@ -283,7 +283,7 @@ fn see_node(fault: &mut Fault, node: &str, status: Option<&NodeStatus>, sent: Se
         let noun = if fault.effect.disk_failure().is_some() { "call" } else { "sync" };
         let plural = if calls == *earlier + 1 { "" } else { "s" };
         let scope = if status.runs.processes.len() > 1 { " in the node or its sidecars" } else { "" };
-        let files = fault.effect.disk_failure().map(|_| failed_files(&evidence.status)).unwrap_or_default();
+        let files = fault.effect.disk_failure().map_or_default(|_| failed_files(&evidence.status));
         (calls > *earlier)
             .then(|| format!("{node}: {} {noun}{plural} {what}{scope}{files}", calls - *earlier))
     };

@@ -103,7 +103,7 @@ impl FaultTable {
         let addresses: Option<Vec<IpAddr>> =
             plan.nodes.iter().map(|node| Some(status(node)?.address)).collect();
         let addresses = addresses.context("a node has no address")?;
-        let views = self.observer.get().map(|observer| observer.nodes()).unwrap_or_default();
+        let views = self.observer.get().map_or_default(|observer| observer.nodes());
         let can_answer = |peer: &PlannedNode| {
             peer.index != node.index
                 && !cuts

@@ -37,7 +37,7 @@ impl RunOutcome {
                 let mut exits =
                     self.exits.iter().filter(|event| event.node == node.name).map(|event| &event.exit);
                 let last = exits.rfind(|exit| exit.process == *name && exit.child_of.is_none());
-                let status = last.map(|exit| exit.status.to_string()).unwrap_or_default();
+                let status = last.map_or_default(|exit| exit.status.to_string());
                 rows.push(vec![format!("{}/{name}", node.name), mebibytes(*peak_memory_bytes), status]);
             }
         }

@@ -117,13 +117,9 @@ impl Player {
             branches: self.branches(&nodes),
             nodes,
             load: self.load.as_ref().map(|load| load.observed.clone()),
-            committed_by_height: self
-                .load
-                .as_ref()
-                .map(|load| load.committed_by_height.clone())
-                .unwrap_or_default(),
+            committed_by_height: self.load.as_ref().map_or_default(|load| load.committed_by_height.clone()),
             accepted: self.load.as_ref().map(|load| load.accepted.clone()),
-            host: overload.map(|overload| overload.pressure(self.now_ms)).unwrap_or_default(),
+            host: overload.map_or_default(|overload| overload.pressure(self.now_ms)),
             ..Observed::default()
         }
     }
@@ -248,7 +244,7 @@ impl Player {
                 && has_honest_peer(world, &chain.faults(), index, self.now_ms),
             is_reachable: hang.is_some_and(|sight| sight != Sight::Unreachable),
             cpu_wait: match hang {
-                None => overload.map(|overload| overload.cpu_wait(index, last_step)).unwrap_or_default(),
+                None => overload.map_or_default(|overload| overload.cpu_wait(index, last_step)),
                 Some(Sight::Unmeasured) => CpuWait::default(),
                 Some(Sight::Starved) => CpuWait { measured_ms: STEP_MS, waited_ms: STEP_MS },
                 Some(Sight::Idle | Sight::Unreachable) => CpuWait { measured_ms: STEP_MS, waited_ms: 0 },

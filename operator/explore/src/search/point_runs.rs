@@ -209,7 +209,7 @@ impl Search {
         } else if is_missed {
             self.points.record_miss(&job.case);
         } else if let Trial::Failed(failures) = trial {
-            let nodes = failures.first().map(|first| first.facts.nodes.as_slice()).unwrap_or_default();
+            let nodes = failures.first().map_or_default(|first| first.facts.nodes.as_slice());
             let has_spared = generator.spare(&job.case.variation, nodes, &mut runs.spared);
             runs.avoids_restarts |= has_bad_shutdown && !has_spared;
         }

@@ -95,7 +95,7 @@ impl Cache {
 
 fn matching(text: &str, names: &Names, mut ids: BTreeSet<Digest>) -> BTreeSet<Digest> {
     let name = Name::parse(text).ok();
-    let forms = name.as_ref().map(Name::local_forms).unwrap_or_default();
+    let forms = name.as_ref().map_or_default(Name::local_forms);
     let digits = name.as_ref().and_then(Name::digest).map_or(text.trim_start_matches("sha256:"), Digest::hex);
     let has_digits = |digest: &Digest| digits.len() >= SHORT_ID && digest.hex().starts_with(digits);
     ids.retain(|id| {

@@ -72,8 +72,7 @@ impl<'a> Client<'a> {
                 None => builder.body(()).map(|request| agent.run(request)),
             };
             // Messages name only the host, because the query of a redirect is often a secret.
-            let host =
-                format!("{}{}", host(&uri), uri.port().map(|port| format!(":{port}")).unwrap_or_default());
+            let host = format!("{}{}", host(&uri), uri.port().map_or_default(|port| format!(":{port}")));
             let response = sent
                 .map_err(|error| Error::Registry(format!("cannot form a request to {host}: {error}")))?
                 .map_err(|error| self.unreachable(&uri, &host, &error))?;
@@ -130,7 +129,7 @@ impl<'a> Client<'a> {
         };
         // As in other programs, some unreadable certificates do not make the others unusable.
         if found.certs.is_empty() {
-            let cause = found.errors.first().map(|error| format!(" ({error})")).unwrap_or_default();
+            let cause = found.errors.first().map_or_default(|error| format!(" ({error})"));
             return Err(Error::Setting(format!(
                 "no root certificates were found{cause}. Install the package ca-certificates, or set SSL_CERT_FILE"
             )));
@@ -230,7 +229,7 @@ fn parse(url: &str) -> Result<Uri, Error> {
 /// Resolves the target of a redirect.
 fn join(base: &Uri, location: &str) -> Result<Uri, Error> {
     let scheme = base.scheme_str().unwrap_or_default();
-    let authority = base.authority().map(http::uri::Authority::as_str).unwrap_or_default();
+    let authority = base.authority().map_or_default(http::uri::Authority::as_str);
     let folder = base.path().rsplit_once('/').map_or("", |(folder, _)| folder);
     parse(&match location.split(['/', '?']).next() {
         Some(first) if first.ends_with(':') => location.to_owned(),

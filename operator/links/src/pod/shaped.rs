@@ -275,7 +275,7 @@ impl Shaped {
             spread_us: seen.spread_us,
             rate: seen.rate,
             late_us: shaped(seen.link).map_or(0, |link| link.late_us),
-            counters: shaped(seen.link).map(|link| link.counters).unwrap_or_default(),
+            counters: shaped(seen.link).map_or_default(|link| link.counters),
         });
         ShapedReport {
             received: received.collect(),

@@ -171,7 +171,7 @@ impl ShapedLinks {
             }
             (Some(place), _) => {
                 let shaped = &mut self.links[place];
-                shaped.link.set_state(after.map(|link| link.state).unwrap_or_default());
+                shaped.link.set_state(after.map_or_default(|link| link.state));
                 shaped.lateness = Lateness::default();
                 Some(place)
             }

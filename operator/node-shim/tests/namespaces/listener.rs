@@ -55,7 +55,7 @@ fn power_loss_after(lab: &Lab, script: &str, ends_container: bool) -> Status {
     let must_fail = script.split(", ").map(|line| line.starts_with('!'));
     assert!(errors.lines().map(|errno| errno != "0").eq(must_fail), "{script}: {errors}");
     until("the guest is gone", LIMIT, || listener.client.check().unwrap().attached == 0);
-    let _root = Some(root).filter(|_| !ends_container);
+    let _root = (!ends_container).then_some(root);
     listener.client.request(Request::PowerLoss { torn_seed: None }).unwrap()
 }
 

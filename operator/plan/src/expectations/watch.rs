@@ -101,7 +101,7 @@ impl Watch {
             if !node.is_watched() || seen.is_none_or(|seen| seen.is_mute) {
                 conditions.unanswered_ms += step_ms;
             }
-            conditions.cpu += seen.map(|seen| seen.cpu_wait).unwrap_or_default();
+            conditions.cpu += seen.map_or_default(|seen| seen.cpu_wait);
         }
     }
 

@@ -126,7 +126,7 @@ pub(super) fn process_name(process: &str, child_of: Option<&str>) -> String {
 
 /// Returns the end of a sentence that quotes this message, or nothing if there is none.
 pub(super) fn logged(message: Option<&str>) -> String {
-    message.map(|line| format!("; it logged: {line}")).unwrap_or_default()
+    message.map_or_default(|line| format!("; it logged: {line}"))
 }
 
 impl fmt::Display for ProcessExit {

@@ -32,8 +32,7 @@ const KINDS: [(&str, ExpectationKind); 17] = [
 
 /// Returns what the expectation with this text demands. A limit is read only if it follows the first word.
 pub fn expected(text: &str) -> Expected {
-    let kind =
-        KINDS.iter().find(|(start, _)| text.starts_with(start)).map(|(_, kind)| *kind).unwrap_or_default();
+    let kind = KINDS.iter().find(|(start, _)| text.starts_with(start)).map_or_default(|(_, kind)| *kind);
     let quoted = text.split('`').nth(1).map(str::to_owned);
     let mut expected = Expected { kind, ..Expected::default() };
     match kind {

@@ -299,7 +299,7 @@ impl LoadSeen {
             throttled: last.throttled.saturating_sub(first.throttled),
             unsent: self.unsent.by_pause(),
             due_in_hangs: last.due_in_hangs.since(&first.due_in_hangs).ok_or_else(replaced)?,
-            undated: self.stragglers.as_ref().map(|left| left.undated.clone()).unwrap_or_default(),
+            undated: self.stragglers.as_ref().map_or_default(|left| left.undated.clone()),
             spread,
             stragglers,
         })

@@ -261,7 +261,7 @@ impl Nodes {
             by_chain.entry(self.chains.get(*node)).or_default().push(self.name(*node).to_owned());
         }
         let parts = by_chain.into_iter().map(|(chain, names)| {
-            let chain = chain.map(|chain| format!(" ({chain})")).unwrap_or_default();
+            let chain = chain.map_or_default(|chain| format!(" ({chain})"));
             format!("{}{chain}", super::log::listed(names.into_iter()))
         });
         parts.collect::<Vec<_>>().join(", ")

@@ -68,7 +68,7 @@ impl fmt::Display for PowerLoss {
         if let Some(file) = self.lost.iter().find(|file| file.what == LostKind::FailedSync) {
             write!(f, ", including the data of a failed sync of {}", file.path.escape_debug())?;
         }
-        let torn = self.torn_seed.map(|seed| format!(", torn with seed {seed}")).unwrap_or_default();
+        let torn = self.torn_seed.map_or_default(|seed| format!(", torn with seed {seed}"));
         write!(f, " (renames: {}{torn})", self.renames.as_str())
     }
 }

@@ -131,7 +131,7 @@ fn a_final_height_that_falls_fails_the_run_unless_the_node_has_restarted() {
     let falls = |restarts_at: u64| {
         let edit = move |now: u64, observed: &mut Observed| {
             let fall = Fall { from: 9, to: 8, shown_at_ms: EPOCH + 5_900, at_ms: EPOCH + 6_000 };
-            observed.nodes[1].fall = Some(fall).filter(|_| now >= 6_500);
+            observed.nodes[1].fall = (now >= 6_500).then_some(fall);
             observed.nodes[1].restarts += u32::from(now >= restarts_at);
         };
         let world = World { edit: Box::new(edit), ..World::default() };

@@ -341,7 +341,7 @@ fn stalls() {
     runs.add("paused nodes are mute", &paused, connected);
     let by_hand = |time: Range<u64>| {
         edited(move |now, observed| {
-            let healed_at_ms = Some(EPOCH + time.end).filter(|_| now >= time.end);
+            let healed_at_ms = (now >= time.end).then_some(EPOCH + time.end);
             let fault = OtherFault {
                 description: "cut".to_owned(),
                 applied_at_ms: EPOCH + time.start,

@@ -69,7 +69,7 @@ impl Comparison {
                     one.figure.name.clone(),
                     spread(one.old.as_ref()),
                     spread(one.new.as_ref()),
-                    one.change.map(change).unwrap_or_default(),
+                    one.change.map_or_default(change),
                     one.finding.words().to_owned(),
                 ]);
             }

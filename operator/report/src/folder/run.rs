@@ -26,8 +26,8 @@ pub(crate) struct RunFolder {
 impl RunFolder {
     pub fn read(dir: &Path) -> Result<Self> {
         let data = RunData::read(&dir.join(JSON));
-        let log_names = data.as_ref().map(RunData::log_names).unwrap_or_default();
-        let spec_names = data.as_ref().map(RunData::spec_names).unwrap_or_default();
+        let log_names = data.as_ref().map_or_default(RunData::log_names);
+        let spec_names = data.as_ref().map_or_default(RunData::spec_names);
         Ok(Self {
             dir: dir.to_owned(),
             has_report: data.is_some(),

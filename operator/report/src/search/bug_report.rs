@@ -176,7 +176,7 @@ fn title_and_expectation(failure: &Failure) -> (&'static str, String) {
         Reason::NotRecovered => {
             let title =
                 if failure.is_slow_recovery { "A node recovers slowly" } else { "A node does not recover" };
-            let limit = failure.expected.limit().map(format_duration).unwrap_or_default();
+            let limit = failure.expected.limit().map_or_default(format_duration);
             return (
                 title,
                 format!(

@@ -132,13 +132,13 @@ impl View<'_> {
         format!(
             "{}{} in {} and {}: {} passed, {} failed, {} invalid{reasons}{}{}",
             counted(self.search.found().count(), "finding"),
-            known.map(|count| format!(" besides {count} known")).unwrap_or_default(),
+            known.map_or_default(|count| format!(" besides {count} known")),
             counted(counts.runs() as usize, "run"),
             format_duration(Duration::from_secs(self.search.lasted.as_secs())),
             counts.passed,
             counts.failed,
             counts.invalid(),
-            unlisted.map(|count| format!("; {count} more failures are not listed")).unwrap_or_default(),
+            unlisted.map_or_default(|count| format!("; {count} more failures are not listed")),
             undecided.chain(missing).collect::<String>()
         )
     }

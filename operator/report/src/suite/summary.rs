@@ -56,7 +56,7 @@ impl Suite {
                 tally.ending().as_str().to_uppercase(),
                 format!("{} of {}", tally.passed, tally.runs),
                 seconds(entry.lasted_ms()),
-                entry.reason().map(shortened).unwrap_or_default(),
+                entry.reason().map_or_default(shortened),
             ]
         };
         self.entries.iter().map(row).collect()

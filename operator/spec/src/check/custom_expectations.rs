@@ -184,7 +184,7 @@ impl Place<'_> {
             path.is_none().then(|| {
                 let other =
                     chain.ports.named.iter().find(|(_, other)| processes.metrics_path(other).is_some());
-                let hint = other.map(|(name, _)| format!(", or write `port: {name}`")).unwrap_or_default();
+                let hint = other.map_or_default(|(name, _)| format!(", or write `port: {name}`"));
                 format!("needs `{field}` in the Chain `{}`: add it there{hint}", chain.name)
             })
         };

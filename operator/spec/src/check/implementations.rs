@@ -54,9 +54,8 @@ pub(super) fn check(report: &mut Report, testnet: &Testnet) {
 fn contradictions(testnet: &Testnet, first: &Declaration, own: &Declaration) -> Vec<String> {
     // A folder that is not UTF-8 cannot be written as JSON.
     let [theirs, ours] = [first, own].map(|chain| json!(Declaration { folder: None, ..chain.clone() }));
-    let [their_values, mut differing] = [first, own].map(|chain| {
-        testnet.leading_group(&chain.name).map(|group| testnet.parameters_of(group)).unwrap_or_default()
-    });
+    let [their_values, mut differing] = [first, own]
+        .map(|chain| testnet.leading_group(&chain.name).map_or_default(|group| testnet.parameters_of(group)));
     differing.retain(|name, value| their_values.get(name) != Some(&*value));
     let name = &own.name;
     let mut problems = Vec::new();

@@ -67,7 +67,7 @@ impl Testnet {
     /// chain, it uses the copy that the operator has stored in the status, if there is one.
     pub fn read(&self) -> Result<crate::Testnet, Problems> {
         let accepted = self.status.as_ref().and_then(|status| status.accepted.as_ref());
-        self.read_with(&accepted.map(AcceptedSpec::declarations).unwrap_or_default())
+        self.read_with(&accepted.map_or_default(AcceptedSpec::declarations))
     }
 
     /// Works like [`Self::read`], but takes the Chains that the testnet names from `known`.

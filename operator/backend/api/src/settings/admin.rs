@@ -39,7 +39,7 @@ pub(super) async fn follow(
         // Connecting fails until the node is running.
         if let Ok((file, stream)) = SocketFile::connect(&socket).await {
             let of_same_process = last.take().filter(|(earlier, _)| earlier.inode == file.inode);
-            let mut applied = of_same_process.map(|(_, applied)| applied).unwrap_or_default();
+            let mut applied = of_same_process.map_or_default(|(_, applied)| applied);
             let polled =
                 async { poll(&mut client(stream).await?, &mut applied, &mut desired, &seen_sender).await };
             if let Err(error) = polled.await {

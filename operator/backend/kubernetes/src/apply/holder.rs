@@ -112,7 +112,7 @@ struct Conflicts {
 
 impl Conflicts {
     fn add(&mut self, kind: &str, name: &str, owner: Option<String>) {
-        let owner = owner.map(|owner| format!(" (of {owner})")).unwrap_or_default();
+        let owner = owner.map_or_default(|owner| format!(" (of {owner})"));
         self.named.push(format!("{kind} {name}{owner}"));
         self.arguments.push(format!("{}/{name}", kind.to_lowercase()));
     }

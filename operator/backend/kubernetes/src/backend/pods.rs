@@ -164,7 +164,7 @@ impl Pods {
                     restarts: crashed + self.replaced.get(&name).copied().unwrap_or(0),
                     paused: false,
                     suspension: None,
-                    runs: pod.map(|pod| runs(pod)).unwrap_or_default(),
+                    runs: pod.map_or_default(|pod| runs(pod)),
                     name: node,
                 }
             })

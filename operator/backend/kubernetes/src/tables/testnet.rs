@@ -325,7 +325,7 @@ impl TestnetState {
         let shim = of_pod.and_then(|before| before.shim.clone());
         // Keep the known process exits. Otherwise, a run that starts before the next report would first see
         // them in that report, and conclude that they happened during the run.
-        let exits = of_pod.map(|before| before.exits.clone()).unwrap_or_default();
+        let exits = of_pod.map_or_default(|before| before.exits.clone());
         let restarted = of_pod.is_some() && !same;
         known.agent = Some(Agent {
             uid: newcomer.uid,
@@ -339,8 +339,8 @@ impl TestnetState {
             sent: None,
             applied: newcomer.applied,
             refused: None,
-            report: known_report.map(|agent| agent.report.clone()).unwrap_or_default(),
-            shaped: known_report.map(|agent| agent.shaped.clone()).unwrap_or_default(),
+            report: known_report.map_or_default(|agent| agent.report.clone()),
+            shaped: known_report.map_or_default(|agent| agent.shaped.clone()),
             shim,
             processes: String::new(),
             decoded_exits: decode_exits(&exits),
@@ -351,7 +351,7 @@ impl TestnetState {
             scripts: Scripts::default(),
             setting: None,
             reported_at: now,
-            deadlines: known_report.map(|agent| agent.deadlines.clone()).unwrap_or_default(),
+            deadlines: known_report.map_or_default(|agent| agent.deadlines.clone()),
         });
         if restarted && self.shaped.as_ref().is_some_and(|shaped| shaped.is_shaped(node)) {
             *self.agent_restarts.entry(node.to_owned()).or_default() += 1;

@@ -72,7 +72,7 @@ impl Trial {
             checked.map_err(|why| self.unless_machine(TrialFailure::Program { index, why }))?;
         }
         // A script may start the programs of the overlay without any command naming them.
-        let environment = self.programs.first().map(|one| one.environment.as_slice()).unwrap_or_default();
+        let environment = self.programs.first().map_or_default(|one| one.environment.as_slice());
         for file in self.container.overlay.iter().filter(|file| file.is_program()) {
             let is_named = self.programs.iter().any(|program| program.name == file.path);
             // The image's scripts cannot know a path that the image lacks, so they find the file only by its name.

@@ -224,7 +224,7 @@ async fn run_step(
         let Err(second) = run_command(fallback, root, runner).await else { return Ok(()) };
         why = format!("{why}\nits alternative {} has failed too: {second}", runner.describe(fallback));
     }
-    let hint = command.hint.as_ref().map(|hint| format!("\nhint: {hint}")).unwrap_or_default();
+    let hint = command.hint.as_ref().map_or_default(|hint| format!("\nhint: {hint}"));
     Err(CeremonyError::Command { command: runner.describe(command), why: why + &hint })
 }
 

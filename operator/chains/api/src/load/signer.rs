@@ -78,7 +78,7 @@ impl Signer {
 
 /// Adds the processor time of `work` to `micros`.
 pub(super) fn timed<T>(micros: &AtomicU64, work: impl FnOnce() -> T) -> T {
-    let used = || ClockId::CLOCK_THREAD_CPUTIME_ID.now().map(Duration::from).unwrap_or_default();
+    let used = || ClockId::CLOCK_THREAD_CPUTIME_ID.now().map_or_default(Duration::from);
     let (before, done) = (used(), work());
     micros.fetch_add(used().saturating_sub(before).as_micros() as u64, Ordering::Relaxed);
     done

@@ -155,7 +155,7 @@ impl Tracker {
 
     pub fn report(&self, offered: u64, ran: Duration) -> LoadReport {
         let [signing_ahead_seconds, signing_seconds] =
-            self.signer.as_ref().map(|signer| signer.seconds()).unwrap_or_default();
+            self.signer.as_ref().map_or_default(|signer| signer.seconds());
         let now = Instant::now();
         let state = self.state.lock();
         let mut waiting = LatencyHistogram::default();

@@ -11,7 +11,7 @@ fn lines(facts: impl IntoIterator<Item = (&'static str, String)>) -> String {
 }
 
 fn amount(amount: Option<&Amount>) -> String {
-    amount.map(|amount| amount.text.clone()).unwrap_or_default()
+    amount.map_or_default(|amount| amount.text.clone())
 }
 
 fn time(unix_ms: u64) -> String {

@@ -251,6 +251,6 @@ impl ChainClient for Client {
     }
 
     async fn failed_transactions(&self, height: u64) -> Result<Vec<u32>, ClientError> {
-        Ok(self.0.node.results_at(height).await?.map(|results| results.failed).unwrap_or_default())
+        Ok(self.0.node.results_at(height).await?.map_or_default(|results| results.failed))
     }
 }

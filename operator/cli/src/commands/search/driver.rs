@@ -165,10 +165,9 @@ impl Driver<'_> {
         let mut trial = search.weigh_hangs(trial, if run.faults.is_empty() { &outcome.hangs } else { &[] });
         let (phase, why) = match &trial {
             Trial::Passed => (Phase::Passed, String::new()),
-            Trial::Failed(failures) => (
-                Phase::Failed,
-                failures.first().map(|first| format!(": {}", first.title())).unwrap_or_default(),
-            ),
+            Trial::Failed(failures) => {
+                (Phase::Failed, failures.first().map_or_default(|first| format!(": {}", first.title())))
+            }
             Trial::Invalid(reason) => (Phase::Invalid, format!(": {reason}")),
         };
         let seconds = search.round_lasted().as_secs();
@@ -276,7 +275,7 @@ impl Driver<'_> {
     }
 
     fn view<'a>(&'a self, search: &'a Search) -> View<'a> {
-        let kinds = self.generator.map(Generator::kinds).unwrap_or_default();
+        let kinds = self.generator.map_or_default(Generator::kinds);
         View { title: &self.title, search, seed: self.seed, kinds, warnings: &self.warnings }
     }
 }

@@ -30,7 +30,7 @@ pub fn describe(case: &Case, own: &Testnet, timeout: Option<Duration>) -> Result
         )
     };
     let hosts: Vec<NodeHost> = plan.nodes.iter().map(host).collect();
-    let mut commands = chain.ceremony(&plan, &hosts)?.map(|it| of_ceremony(&it.steps)).unwrap_or_default();
+    let mut commands = chain.ceremony(&plan, &hosts)?.map_or_default(|it| of_ceremony(&it.steps));
     let nodes = chain.build(&plan, &hosts)?;
     // A group's first node often has a special part, such as that of the seed.
     let groups = plan.nodes.chunk_by(|one, next| one.group == next.group);
@@ -69,7 +69,7 @@ fn summary(testnet: &Testnet, plan: &TestnetPlan) -> String {
     let mut sentences = vec![format!(
         "The network has {count} node{}{}, with a block time of {}.",
         if count == 1 { "" } else { "s" },
-        about.map(|about| format!(" ({about})")).unwrap_or_default(),
+        about.map_or_default(|about| format!(" ({about})")),
         format_duration(plan.block_time)
     )];
     let links = testnet.links.as_ref().map(|base| base.links).filter(|links| !links.is_empty());

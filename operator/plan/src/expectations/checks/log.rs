@@ -26,7 +26,7 @@ pub(super) struct Log {
 pub(super) fn text(wanted: &ValidLog, fault_ids: &[String]) -> String {
     let pattern = quoted(&wanted.pattern);
     let Some(Seen { within, after }) = wanted.seen else { return format!("log never has {pattern}") };
-    let after = after.map(|fault| format!(" after {}", fault_ids[fault])).unwrap_or_default();
+    let after = after.map_or_default(|fault| format!(" after {}", fault_ids[fault]));
     format!("log has {pattern} within {}{after}", format_duration(within))
 }
 

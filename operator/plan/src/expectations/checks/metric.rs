@@ -41,7 +41,7 @@ pub(super) fn text(wanted: &ValidMetric) -> String {
         wanted.at_most.map(|most| format!("at most {most}")),
     ];
     let bounds = bounds.into_iter().flatten().collect::<Vec<_>>().join(" and ");
-    let port = wanted.port.as_ref().map(|port| format!(" on port {port}")).unwrap_or_default();
+    let port = wanted.port.as_ref().map_or_default(|port| format!(" on port {port}"));
     let series = format!("{}{port}", quoted(&wanted.series.to_string()));
     match wanted.when {
         When::Always => format!("metric {series} always {bounds}"),

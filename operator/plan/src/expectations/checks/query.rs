@@ -21,7 +21,7 @@ pub(super) struct Query {
 
 pub(super) fn text(wanted: &ValidQuery) -> String {
     if let Some(OfChain { name, about, .. }) = &wanted.of_chain {
-        let about = about.as_ref().map(|about| format!(": {about}")).unwrap_or_default();
+        let about = about.as_ref().map_or_default(|about| format!(": {about}"));
         return format!("check `{name}`{about}");
     }
     let what = if wanted.is_compared { "is equal" } else { "holds" };

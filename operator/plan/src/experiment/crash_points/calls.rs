@@ -26,7 +26,7 @@ impl fmt::Display for DiskCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // The node chooses the names, so they may contain control characters.
         let shown = |path: &str| path.replace(char::is_control, "?");
-        let to = self.to.as_deref().map(|to| format!(" -> {}", shown(to))).unwrap_or_default();
+        let to = self.to.as_deref().map_or_default(|to| format!(" -> {}", shown(to)));
         write!(f, "`{} {}{to}`", self.call.as_str(), shown(&self.path))?;
         if self.process == MAIN_PROCESS { Ok(()) } else { write!(f, " by `{}`", self.process) }
     }

@@ -6,7 +6,7 @@ use super::MAX_ROWS;
 use crate::units::number::with_dots;
 
 /// Spreadsheets write semicolons where the comma is the decimal mark, and tabs into text that is copied.
-pub(super) const SEPARATORS: [u8; 3] = [b',', b';', b'\t'];
+pub(super) const SEPARATORS: [u8; 3] = *b",;\t";
 
 /// The maximum number of lines that are read. Half of them leave room for titles and for lines without a
 /// value.

@@ -418,7 +418,7 @@ fn evidence(link: &LinkRequest, seen: Option<&Seen>) -> LinkEvidence {
         spread_us: received.and_then(|received| received.spread_us),
         rate: received.and_then(|received| received.rate),
         late_us: received.map_or(0, |received| received.late_us),
-        counters: received.map(|received| received.counters).unwrap_or_default(),
+        counters: received.map_or_default(|received| received.counters),
     }
 }
 

@@ -46,7 +46,7 @@ impl Software {
         for (name, own) in self.process_upgrades.get(node).into_iter().flatten() {
             whole.get_or_insert_default().processes.push((name.clone(), own.to.of_command()));
         }
-        whole.map(|upgrade| upgrade.encode()).unwrap_or_default()
+        whole.map_or_default(|upgrade| upgrade.encode())
     }
 
     fn sidecars_without_image(&self, node: &str) -> impl Iterator<Item = &String> {

@@ -288,7 +288,7 @@ impl TestnetState {
             let restarts = self.node_restarts.get(name).map_or(0, |seen| seen.before + seen.last);
             let reported = node.agent.as_ref().map_or("", |agent| &agent.processes);
             let processes = ProcessStatus::all(reported, status.and_then(|status| status.pid));
-            let exits = node.agent.as_ref().map(|agent| agent.decoded_exits.clone()).unwrap_or_default();
+            let exits = node.agent.as_ref().map_or_default(|agent| agent.decoded_exits.clone());
             let resident_bytes = node.agent.as_ref().and_then(|agent| agent.resident_bytes);
             let interposed = node.agent.as_ref().and_then(|agent| agent.interposed.clone());
             (

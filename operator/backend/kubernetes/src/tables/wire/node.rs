@@ -62,7 +62,7 @@ pub(crate) fn read_status(message: &wire::NodeReport) -> Result<Status, WireErro
         pid: message.pid,
         paused: message.paused,
         suspension: suspension.map(|(fault, _)| fault),
-        left: suspension.map(|(_, left)| left).unwrap_or_default(),
+        left: suspension.map_or_default(|(_, left)| left),
         restarts: message.restarts,
         upgrade: message.upgrade,
     })

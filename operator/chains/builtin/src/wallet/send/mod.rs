@@ -107,7 +107,7 @@ impl Sender {
         };
         loop {
             let signed = SignedTransaction::sign(&body, &self.key);
-            let creates = body.creates(&signer).map(|id| format!(", which creates {id}")).unwrap_or_default();
+            let creates = body.creates(&signer).map_or_default(|id| format!(", which creates {id}"));
             tell(&format!("sending transaction {}{creates}", signed.id()));
             let refused = match chain.submit(&signed).await {
                 Ok(Some(refused)) => refused,

@@ -41,6 +41,7 @@ struct Chain {
     first_height: RefCell<u64>,
 }
 
+#[expect(clippy::unused_async_trait_impl, reason = "this chain answers from memory")]
 impl Gateway for Chain {
     fn chain_id(&self) -> Hash {
         Hash::ZERO
