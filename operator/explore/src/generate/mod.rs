@@ -301,7 +301,7 @@ impl Generator {
 
     /// Returns whether a search has to measure the load for storms.
     pub(crate) fn needs_probes(&self) -> bool {
-        self.takes_load() && self.settings.storm_load.is_none()
+        self.takes_load() && self.settings.storm_load.is_none() && !self.spares_wallet()
     }
 
     /// Generates the experiment with this number.
@@ -442,9 +442,15 @@ impl Generator {
 
     /// Returns the load for a testnet that has none of its own.
     fn light_load(&self) -> Option<u32> {
-        let has_wallet = self.testnet.declarations().iter().any(|chain| chain.signed && chain.send.is_some());
-        let rate = if has_wallet && self.settings.is_systematic { WALLET_LOAD } else { LIGHT_LOAD };
+        let rate = if self.spares_wallet() { WALLET_LOAD } else { LIGHT_LOAD };
         (self.takes_load() && self.testnet.load.is_none()).then_some(rate)
+    }
+
+    /// Returns whether the load stays light because the node's own wallet signs it. A probe is too short to measure
+    /// what a wallet sustains.
+    fn spares_wallet(&self) -> bool {
+        let has_wallet = self.testnet.declarations().iter().any(|chain| chain.signed && chain.send.is_some());
+        has_wallet && self.settings.is_systematic
     }
 
     fn takes_load(&self) -> bool {

@@ -41,6 +41,7 @@ fn a_systematic_search_gives_a_node_that_signs_its_transactions_less_load() {
         let loads =
             [own.preview(None).next().unwrap().case.load, own.setting(0, &History::default(), None).load];
         assert_eq!(loads, [Some(load); 2]);
+        assert_eq!(own.needs_probes(), load == 20, "{chain}");
     }
 }
 
