@@ -162,7 +162,7 @@ pub(super) async fn join_host(hub: &Hub, network: Network) -> Result<(), Topolog
     let uplink = link_index(hub, UPLINK.to_owned()).await.map_err(fail("find the uplink"))?;
     up(hub, uplink).await.map_err(fail("bring up the uplink"))?;
     let to_host = route_to(network.host(), uplink, Some(network.hub()));
-    hub.route().add(to_host).execute().await.map_err(fail("route to the host"))?;
+    hub.route().add_static(to_host).execute().await.map_err(fail("route to the host"))?;
     neighbour(hub, uplink, network.host(), uplink_mac(1)).await.map_err(fail("set the host as neighbour"))
 }
 
@@ -213,12 +213,12 @@ async fn join(
     let gateway = gateway(network.family());
     add_address(node, NODE_LINK, own).await.map_err(fail("set the address"))?;
     let to_gateway = route_to(gateway, NODE_LINK, None);
-    node.route().add(to_gateway).execute().await.map_err(fail("route to the hub"))?;
+    node.route().add_static(to_gateway).execute().await.map_err(fail("route to the hub"))?;
     let default = route_through(gateway, NODE_LINK, None, None);
-    node.route().add(default).execute().await.map_err(fail("set the default route"))?;
+    node.route().add_static(default).execute().await.map_err(fail("set the default route"))?;
     neighbour(node, NODE_LINK, gateway, mac(1, index)).await.map_err(fail("set the hub as neighbour"))?;
     let from_hub = route_to(own, hub_link, Some(network.hub()));
-    hub.route().add(from_hub).execute().await.map_err(fail("set the hub's route"))?;
+    hub.route().add_static(from_hub).execute().await.map_err(fail("set the hub's route"))?;
     neighbour(hub, hub_link, own, mac(2, index)).await.map_err(fail("set the hub's neighbour"))
 }
 

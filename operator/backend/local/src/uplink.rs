@@ -98,7 +98,7 @@ async fn route_to_hub(handle: &Handle, network: Network, link: u32) -> Result<()
     neighbour(handle, link, gateway, uplink_mac(0)).await.map_err(fail("set the hub as neighbour"))?;
     let mut route = route_through(gateway, link, Some(network.block()), Some(network.host()));
     route.header.flags |= RouteFlags::OnLink;
-    handle.route().add(route).execute().await.map_err(fail("route to the nodes"))
+    handle.route().add_static(route).execute().await.map_err(fail("route to the nodes"))
 }
 
 fn name(network: Network) -> String {
