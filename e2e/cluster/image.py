@@ -37,16 +37,17 @@ SYSTEM = ("/lib", "/usr/lib")
 
 def libraries(program):
     """Where the loader finds the shared libraries of a program: {place in the image: file here}."""
-    found = {}
+    found = []
     for line in subprocess.run(["ldd", program], check=True, capture_output=True, text=True).stdout.splitlines():
         name, _, target = line.strip().rpartition("=> ")
         path = target.split(" (")[0].strip()
         if path == "not found":
             raise SystemExit(f"{program} needs {name.strip()}, which is not installed")
         if path.startswith("/"):
-            place = path if path.startswith(SYSTEM) else "/lib/netsplit/" + os.path.basename(path)
-            found[place] = os.path.realpath(path)
-    return found
+            found.append(path)
+    # An image has no ld.so.cache, so a library from elsewhere, such as a newer GCC's, goes where the loader finds libc.
+    system = next((os.path.dirname(path) for path in found if os.path.basename(path).startswith("libc.so")), "/lib")
+    return {path if path.startswith(SYSTEM) else f"{system}/{os.path.basename(path)}": os.path.realpath(path) for path in found}
 
 
 def stripped(program: str, folder: str) -> str:
