@@ -3,7 +3,7 @@
 
 One layer, not compressed: the fastest to import. The same input gives the same bytes, wherever and whenever it is made.
 With --libraries, each program brings the shared libraries that it loads here, and nothing else: the system's to where they are, others
-to /lib/netsplit, where the programs look for them.
+beside libc, where the loader finds them.
 """
 
 import argparse
