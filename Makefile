@@ -125,6 +125,9 @@ cluster-down: ## remove that cluster and all of its data
 check: setup $(addprefix $(TOOLS)/bin/,cargo-deny typos lychee ruff mypy) ## run all static checks, without running any test
 	@$(MAKE) --no-print-directory --jobs=2 fmt-check lint scripts walls deny typos links chart workflows doc
 
+# cargo warns at each call if it is told of make's jobserver, which these recipes do not inherit.
+fmt-check lint doc walls deny: SHELL := env -u MAKEFLAGS -u MFLAGS $(SHELL)
+
 fmt: ## format the code
 	$(CARGO) fmt --all
 
