@@ -36,7 +36,7 @@ compress() { # FILE ARGUMENT_OF_TAR...
 }
 
 pack_deb() {
-    local package=$work/debian/netsplit architecture depends
+    local package=$work/debian/netsplit architecture depends multiarch
     architecture=$(dpkg --print-architecture)
     mkdir -p "$package/DEBIAN"
     cp -al "$work/$name" "$package/usr"
@@ -45,8 +45,10 @@ pack_deb() {
     mv "$package"/usr/share/zsh/{site-functions,vendor-completions}
     # dpkg-shlibdeps finds the oldest libraries that will do. It wants this file, and reads nothing of it.
     touch "$work/debian/control"
+    # The package runs with Debian's libraries, even if the loader here prefers those of a newer GCC.
+    multiarch=$(dpkg-architecture --query DEB_HOST_MULTIARCH)
     depends=$(cd "$work" && find "$package/usr" -name share -prune -o -type f -print0 \
-        | xargs -0 dpkg-shlibdeps --warnings=0 -O)
+        | xargs -0 dpkg-shlibdeps --warnings=0 -O -l{,/usr}/lib/"$multiarch")
     cat >"$package/DEBIAN/control" <<END
 Package: netsplit
 Version: ${version/-/\~}
