@@ -116,7 +116,7 @@ hunt() {
         wasmd)
             NETSPLIT_WASMD=$(scripts/go-node.sh wasmd 0.70.4)
             search_current "$1" 1 --load 20 ;;
-        gaiad | evmd) search_current "$1" 1 --load 20 ;;
+        gaiad | evmd) search_current "$1" 1 --load 20 --known $hunts/cosmos-known.yaml ;;
         btcd)
             NETSPLIT_BTCD=$(scripts/btcd.sh)/btcd
             search_current "$1" 1 ;;
