@@ -192,6 +192,10 @@ mod tests {
                 "Error: Failed loading settings file:\n- Unable to parse settings file /s/n-2/data/settings.json",
                 Some("- Unable to parse settings file data/settings.json"),
             ),
+            (
+                "Error: failed to load: no store\nfailed to load: no store",
+                Some("Error: failed to load: no store"),
+            ),
             ("INFO peers:\n- none", None),
             ("4:10PM INF TRANSFERRED", None),
             ("ERROR peer lost\nINFO new block", None),

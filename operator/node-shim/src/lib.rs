@@ -59,6 +59,7 @@ mod shutdown_evidence;
 pub mod subreaper;
 mod tails;
 pub mod upgrade;
+pub mod usage_text;
 mod watched_log;
 
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};

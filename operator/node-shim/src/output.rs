@@ -5,6 +5,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use crate::usage_text::UsageText;
+
 /// The number of lines that are kept.
 pub(crate) const LAST_LINES: usize = 5;
 /// The number of bytes of a line that are kept.
@@ -41,6 +43,7 @@ pub struct Tail {
     suspect: Option<String>,
     /// The latest panic message before the shutdown, and its time.
     earlier_panic: Option<(Instant, String)>,
+    usage: UsageText,
 }
 
 impl Tail {
@@ -84,7 +87,7 @@ impl Tail {
             message.push_str("...");
             message.push_str(&shortened(printable(last.trim_ascii())));
         }
-        if STACK_FRAMES.iter().any(|start| line.starts_with(start.as_bytes())) {
+        if self.usage.takes(&line) || STACK_FRAMES.iter().any(|start| line.starts_with(start.as_bytes())) {
             return;
         }
         if self.lines.len() == LAST_LINES {
@@ -183,10 +186,14 @@ mod tests {
     }
 
     #[test]
-    fn an_exception_stays_the_last_line_despite_its_stack_frames() {
-        let mut tail = Tail::default();
-        tail.push(format!("Error: locked\n{}", "    at open (a.js:1:2)\n".repeat(9)).as_bytes());
-        assert_eq!(tail.summary().lines, ["Error: locked"]);
+    fn an_error_stays_the_last_line_despite_stack_frames_or_a_usage_text() {
+        for rest in
+            ["    at open (a.js:1:2)\n", "Usage:\n  gaiad start [flags]\n\nFlags:\n      --abci string\n"]
+        {
+            let mut tail = Tail::default();
+            tail.push(format!("Error: locked\n{}", rest.repeat(9)).as_bytes());
+            assert_eq!(tail.summary().lines, ["Error: locked"]);
+        }
     }
 
     fn panic_in(before: &str, during: &str) -> Option<String> {

@@ -5,7 +5,7 @@ mod excerpt;
 use std::collections::BTreeMap;
 
 use netsplit_engine::{
-    log_text::split_tag,
+    log_text::{UsageText, split_tag},
     outcome::{NodeLog, RunOutcome},
 };
 use netsplit_explore::{MAX_PANIC_LINES, panic_text, without_backtrace};
@@ -139,26 +139,20 @@ fn is_error(line: &str) -> bool {
 /// Returns the error lines, and the last lines if the node has exited, in their original order.
 fn relevant(log: &str, has_ended: bool) -> Vec<String> {
     // `compare` identifies a panic by its lines, which have no tags in the reports of earlier releases.
+    let lines = log.lines().map(|line| split_tag(line).1);
+    let mut usage = UsageText::default();
     let lines: Vec<&str> =
-        log.lines().map(|line| split_tag(line).1).filter(|line| !line.trim().is_empty()).collect();
+        lines.filter(|line| !line.trim().is_empty() && !usage.takes(line.as_bytes())).collect();
     let end = without_backtrace(&lines).len();
     let last = if has_ended { end.saturating_sub(LAST)..end } else { 0..0 };
     let errors: Vec<usize> =
         (0..lines.len()).rev().filter(|place| is_error(lines[*place])).take(ERRORS).collect();
-    let places = last.chain(errors.iter().copied()).chain(before_usage(&lines).filter(|_| has_ended));
+    let places = last.chain(errors.iter().copied());
     let mut shown: BTreeMap<usize, String> = places.map(|place| (place, plain(lines[place]))).collect();
     for first in errors {
         shown.extend((first..).zip(panic_lines(&lines[first..])));
     }
     shown.into_values().filter(|line| !line.trim().is_empty()).collect()
-}
-
-/// Returns the place of the line before a usage text. A program that rejects its arguments gives the reason
-/// there, and its last lines are only the end of that text.
-fn before_usage(lines: &[&str]) -> Option<usize> {
-    let is_usage =
-        |line: &&str| ["Usage:", "usage:", "USAGE:", "Usage of "].iter().any(|start| line.starts_with(start));
-    lines.iter().rposition(is_usage)?.checked_sub(1)
 }
 
 /// If `lines` begins with a panic, returns the panic and its text, with one entry per log line.
@@ -260,7 +254,7 @@ mod tests {
     fn the_reason_above_a_usage_text_is_shown() {
         let reason = "flag provided but not defined: -data-dri";
         let log = format!("{reason}\nUsage:\n{}", "  etcd [flags]\n".repeat(20));
-        assert_eq!(relevant(&log, true)[0], reason);
+        assert_eq!(relevant(&log, true), [reason]);
         assert_eq!(relevant(&log, false), Vec::<String>::new());
     }
 

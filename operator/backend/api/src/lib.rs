@@ -50,6 +50,7 @@ pub use netsplit_node_shim::{
     node_log::split_tag,
     redirection::{INCOMPLETE_LOG, REMINDER, REPEATING_LOG, TAIL_RESTARTS},
     script::Script,
+    usage_text::UsageText,
 };
 pub use refusal::Refusal;
 pub use script_tail::ScriptTail;

@@ -1,6 +1,6 @@
 //! The exits of the nodes' processes: those of a node itself, of its sidecars, and of their children.
 
-use std::fmt;
+use std::{fmt, iter::once};
 
 use serde::{Deserialize, Serialize};
 
@@ -150,8 +150,11 @@ pub fn last_error(lines: &[String]) -> Option<&str> {
             || LAST_MARKS.iter().any(|mark| word.to_lowercase().contains(mark))
     };
     // A node may log the error that ends it, and then its usual last line.
-    let last = lines.iter().rfind(|line| !line.to_lowercase().ends_with("shutdown complete"))?;
-    last.get(last.find(last.split_whitespace().find(is_mark)?)?..)
+    let mut lines = lines.iter().rev().skip_while(|line| line.to_lowercase().ends_with("shutdown complete"));
+    let last = lines.next()?;
+    // Some Cosmos SDK programs, such as evmd, print their error once more without its mark.
+    let repeated = lines.next().filter(|line| line.ends_with(&format!(": {last}")));
+    once(last).chain(repeated).find_map(|line| line.get(line.find(line.split_whitespace().find(is_mark)?)?..))
 }
 
 /// Returns the exits after the one with this id.
