@@ -1,6 +1,6 @@
 # geth never starts again if it is killed while it moves its first blocks to the freezer.
 #
-#   export NETSPLIT_GETH=$(scripts/go-node.sh geth 1.17.10)
+#   export NETSPLIT_GETH=$(scripts/go-node.sh geth 1.17.12)
 apiVersion: netsplit.dev/v1alpha1
 kind: Chain
 metadata: {name: lone-geth}
