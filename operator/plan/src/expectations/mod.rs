@@ -315,6 +315,10 @@ impl Judge {
         }
     }
 
+    pub fn has_failed(&self) -> bool {
+        self.result.as_ref().is_some_and(|result| result.outcome == Outcome::Failed)
+    }
+
     /// Returns the fault of a `recover` that has passed, or whose blocks may have been old. If the
     /// chain then stops for good, it has failed in either case.
     pub fn recovered_fault(&self) -> Option<usize> {

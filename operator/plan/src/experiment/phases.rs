@@ -332,9 +332,7 @@ impl State {
     }
 
     fn has_failed(&self) -> bool {
-        self.expect
-            .iter()
-            .any(|judge| judge.result.as_ref().is_some_and(|result| result.outcome == Outcome::Failed))
+        self.expect.iter().any(Judge::has_failed)
     }
 
     /// Returns whether a run that could end now has to wait, because a silent node may turn out to hang.
@@ -353,8 +351,10 @@ impl State {
         true
     }
 
+    /// Returns the longest limit that a node can still meet by catching up.
     fn longest_limit_ms(&self) -> u64 {
-        self.expect.iter().filter_map(Judge::limit_for_nodes_ms).max().unwrap_or(0)
+        let open = self.expect.iter().filter(|judge| !judge.has_failed());
+        open.filter_map(Judge::limit_for_nodes_ms).max().unwrap_or(0)
     }
 
     /// Judges a stopped node by the shorter limits while the run waits for the longest. The node may have caught

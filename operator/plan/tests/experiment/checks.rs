@@ -371,6 +371,21 @@ fn logs_are_read_to_their_end_only_after_the_last_script() {
     assert_eq!(run.verdict.expectations[1].outcome, Outcome::Passed);
 }
 
+#[test]
+fn a_slow_check_does_not_make_the_run_wait_again_for_a_limit_that_it_has_missed() {
+    let edit = Box::new(|now, observed: &mut netsplit_plan::experiment::Observed| {
+        observed.checks.insert(1, exits(0, 70_000)(now));
+        observed.nodes[3].new_blocks.retain(|block| block.height <= 20);
+        for answer in observed.audit.iter_mut().flatten().filter(|answer| answer.name == "validator-3") {
+            answer.final_height = answer.final_height.min(20);
+        }
+    });
+    let fields = format!("{CRASH}\n  expect: [recover: {{within: 40s}}, script: {{run: a}}]");
+    let run = World { edit, ..World::default() }.run(&experiment(&fields), &|_| false);
+    fails(&run, Reason::NotRecovered, "validator-3");
+    assert!(run.verdict.lasted_ms <= 70_000, "{}", run.verdict.lasted_ms);
+}
+
 fn recount(reported: u64, has_overflowed: bool, found: &[Found]) -> impl Fn(u64) -> Vec<Checked> + use<> {
     let chains: Vec<_> =
         found.iter().cloned().enumerate().map(|(node, found)| ChainRead { node, found }).collect();
