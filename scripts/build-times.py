@@ -7,7 +7,6 @@ file and folder. `restore` gives each unchanged one its noted time, and all othe
 Usage: build-times.py save|restore BUILD_FOLDER
 """
 
-import glob
 import json
 import os
 import subprocess
@@ -35,9 +34,12 @@ def with_their_path():
 
 
 def last_built(folder):
-    """When cargo last built there. A later build than the noted one was of other files."""
-    built = glob.glob(os.path.join(glob.escape(folder), "debug", ".fingerprint", "*", "invoked.timestamp"))
-    return max((os.stat(path).st_mtime_ns for path in built), default=0)
+    """When cargo last built there. A later build than the noted one was of other files.
+
+    All files count, because the layout of the folder changes between releases of cargo.
+    """
+    built = (os.path.join(parent, name) for parent, _, names in os.walk(os.path.join(folder, "debug")) for name in names)
+    return max((os.lstat(path).st_mtime_ns for path in built), default=0)
 
 
 def is_clean() -> bool:

@@ -1,4 +1,4 @@
-//! Tests the ways in which users get started: the packages, the README, and the GitHub action.
+//! Tests the ways in which users get started: the packages, the README, the GitHub action, and the build cache of CI.
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
 mod extended;
@@ -78,6 +78,23 @@ fn the_demo_says_what_to_do_without_linux_or_a_recent_cargo() {
             "{ended:?}"
         );
     }
+}
+
+#[test]
+fn a_shared_build_folder_is_reused_unless_other_sources_were_built_in_it() {
+    let temporary = tempfile::tempdir().unwrap();
+    let run = |line: &str| {
+        let times = r#"times() { "$CHECKOUT/scripts/build-times.py" "$1" ../target; }"#;
+        let cargo = format!("cargo() {{ CARGO_TARGET_DIR=../target '{}' \"$@\" 2>&1; }}", env!("CARGO"));
+        sh(temporary.path(), &format!("{times}; {cargo}; {line}"))
+    };
+    run("cargo new --vcs git a; cd a; cargo build; git add .
+         git -c user.name=a -c user.email=a@example.com -c commit.gpgSign=false commit --message a; times save");
+    let unchanged = run("git clone a b; cd b; times restore; cargo run; times save");
+    assert!(!unchanged.contains("Compiling"), "{unchanged}");
+    assert!(run("cd a; sed -i s/Hello/Broken/ src/main.rs; cargo run").contains("Broken"));
+    let restored = run("cd b; times restore; cargo run");
+    assert!(restored.contains("Hello"), "{restored}");
 }
 
 /// A fake `netsplit`. It exits with the code that its experiment file is named after, and writes a report
