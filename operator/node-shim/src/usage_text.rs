@@ -12,13 +12,17 @@ pub struct UsageText {
 }
 
 impl UsageText {
+    /// Returns whether a usage text begins with this line.
+    pub fn is_title(line: &[u8]) -> bool {
+        TITLES.iter().any(|title| line.starts_with(title.as_bytes()))
+    }
+
     /// Returns whether the next line that is not blank is a heading or an indented line of a usage text. A title with a
     /// synopsis does not count, because it may be all that the program says.
     pub fn takes(&mut self, line: &[u8]) -> bool {
-        let is_title = TITLES.iter().any(|title| line.starts_with(title.as_bytes()));
         let is_heading = line.trim_ascii_end().ends_with(b":") && !line.iter().any(u8::is_ascii_digit);
         let fits = is_heading || line.first().is_some_and(u8::is_ascii_whitespace);
-        self.has_begun = is_title || (self.has_begun && fits);
+        self.has_begun = Self::is_title(line) || (self.has_begun && fits);
         self.has_begun && fits
     }
 }

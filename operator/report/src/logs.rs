@@ -140,19 +140,32 @@ fn is_error(line: &str) -> bool {
 fn relevant(log: &str, has_ended: bool) -> Vec<String> {
     // `compare` identifies a panic by its lines, which have no tags in the reports of earlier releases.
     let lines = log.lines().map(|line| split_tag(line).1);
-    let mut usage = UsageText::default();
-    let lines: Vec<&str> =
-        lines.filter(|line| !line.trim().is_empty() && !usage.takes(line.as_bytes())).collect();
+    let (lines, reason) = without_usage(lines.filter(|line| !line.trim().is_empty()));
     let end = without_backtrace(&lines).len();
     let last = if has_ended { end.saturating_sub(LAST)..end } else { 0..0 };
     let errors: Vec<usize> =
         (0..lines.len()).rev().filter(|place| is_error(lines[*place])).take(ERRORS).collect();
-    let places = last.chain(errors.iter().copied());
+    let places = last.chain(errors.iter().copied()).chain(reason.filter(|_| has_ended));
     let mut shown: BTreeMap<usize, String> = places.map(|place| (place, plain(lines[place]))).collect();
     for first in errors {
         shown.extend((first..).zip(panic_lines(&lines[first..])));
     }
     shown.into_values().filter(|line| !line.trim().is_empty()).collect()
+}
+
+/// Returns the lines outside usage texts, and the place of the line above the last such text. That line gives the reason
+/// for the exit, and may not be among the last lines, because a text's unindented prose is kept.
+fn without_usage<'a>(lines: impl Iterator<Item = &'a str>) -> (Vec<&'a str>, Option<usize>) {
+    let (mut usage, mut kept, mut reason) = (UsageText::default(), Vec::new(), None);
+    for line in lines {
+        if UsageText::is_title(line.as_bytes()) {
+            reason = kept.len().checked_sub(1);
+        }
+        if !usage.takes(line.as_bytes()) {
+            kept.push(line);
+        }
+    }
+    (kept, reason)
 }
 
 /// If `lines` begins with a panic, returns the panic and its text, with one entry per log line.
@@ -255,6 +268,7 @@ mod tests {
         let reason = "flag provided but not defined: -data-dri";
         let log = format!("{reason}\nUsage:\n{}", "  etcd [flags]\n".repeat(20));
         assert_eq!(relevant(&log, true), [reason]);
+        assert_eq!(relevant(&format!("{log}{}", "See the manual.\n".repeat(20)), true)[0], reason);
         assert_eq!(relevant(&log, false), Vec::<String>::new());
     }
 
