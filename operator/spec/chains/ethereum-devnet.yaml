@@ -105,13 +105,17 @@ spec:
       metricsPath: /metrics
       # A few nodes cover all subnets and data columns only if each one takes all of them.
       # By default, Prysm restarts from its justified block, and waits for a peer that is ahead. If all nodes restart, none is.
+      # A validator that does not wait proposes on its old head, and needs minutes to leave that branch. So only the largest
+      # validators skip the wait, until they have over a third of the stake. Each quorum then includes one of them.
       command: >-
         beacon-chain --accept-terms-of-use --datadir data/beacon --chain-config-file genesis/config.yaml
         --genesis-state genesis/genesis.ssz --contract-deployment-block 0 --execution-endpoint http://127.0.0.1:8551 --jwt-secret jwt
         --no-discovery --bootstrap-node= --disable-quic --p2p-local-ip {{ node.bind }} --p2p-tcp-port 9000 --p2p-priv-key beacon.key
         {% for peer in node.neighbours %} --peer /dns/{{ peer.host }}/tcp/9000/p2p/{{ peer.keys.beacon.peerId }} {% endfor %}
         --minimum-peers-per-subnet 0 --subscribe-all-subnets --supernode
-        --sync-from head --min-sync-peers {{ 0 if node.role == 'validator' else 1 }}
+        --sync-from head --min-sync-peers {{ 0 if node.role == 'validator' and (validators | map(attribute='stake') | sum) >= 3 * (
+        (validators | selectattr('stake', 'gt', node.stake) | map(attribute='stake') | sum)
+        + (validators | selectattr('stake', 'eq', node.stake) | selectattr('index', 'lt', node.index) | map(attribute='stake') | sum)) else 1 }}
         {% if parameters.slasher %} --slasher --slasher-datadir data/slasher {% endif %}
         --http-host 0.0.0.0 --http-port 5052 --monitoring-host 0.0.0.0 --monitoring-port 5054
         --disable-ephemeral-log-file --disable-log-colors --suggested-fee-recipient 0x0000000000000000000000000000000000000001

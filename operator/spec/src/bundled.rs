@@ -69,6 +69,7 @@ const EARLIER_DIGESTS: &[(&str, &str)] = &[
     ("etcd", "fe9aa96a"),
     ("ethereum-devnet", "61fe51fc"),
     ("cosmos", "d9f2354b"),
+    ("ethereum-devnet", "f3320adc"),
 ];
 
 pub fn find(name: &str) -> Option<&'static Bundled> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use netsplit_chain_api::{Chain as _, Launch as _, NodeHost, Pods, Start};
 use netsplit_declared::Declared;
 use netsplit_plan::{TestnetPlan, plan_testnet};
-use netsplit_spec::Document;
+use netsplit_spec::{Document, bundled};
 
 /// Plans the validator `a`, and two full nodes `b` with the fields `group`, of a Chain without `command`.
 fn plan(group: &str) -> TestnetPlan {
@@ -29,7 +29,11 @@ spec:
 spec: {{chain: {{name: t}}, blockTime: 1s, nodes: [{{name: a}}, {{name: b, role: full, count: 2, {group}}}]}}
 "
     );
-    let Some(Document::Testnet(testnet)) = netsplit_spec::parse(&text, "t.yaml").unwrap().pop() else {
+    plan_of(&text)
+}
+
+fn plan_of(text: &str) -> TestnetPlan {
+    let Some(Document::Testnet(testnet)) = netsplit_spec::parse(text, "t.yaml").unwrap().pop() else {
         unreachable!()
     };
     plan_testnet(&testnet)
@@ -46,6 +50,31 @@ fn the_last_active_entry_is_the_own_process_with_its_init_and_port() {
     let Start::Launched { own_init, own_port, start_within, .. } = &nodes[1].start else { unreachable!() };
     assert_eq!(*own_init, [["next", "init"]]);
     assert_eq!((*own_port, *start_within), (Some(4000), Some(Duration::from_secs(200))));
+}
+
+#[test]
+fn only_the_largest_third_of_the_devnet_starts_prysm_without_waiting_for_a_peer() {
+    let chain = bundled::find("ethereum-devnet").unwrap().text;
+    for (nodes, expected) in [
+        ("{name: a}, {name: b, role: full}", "01"),
+        ("{name: a, count: 3}", "001"),
+        ("{name: a, count: 7}", "0001111"),
+        ("{name: a}, {name: b, stake: 3}, {name: c}", "101"),
+    ] {
+        let text = format!(
+            "{chain}---\napiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: t}}
+spec: {{chain: {{name: ethereum-devnet}}, blockTime: 2s, nodes: [{nodes}]}}"
+        );
+        let plan = plan_of(&text);
+        let hosts = vec![NodeHost::local([127, 0, 0, 1].into(), "/n".into()); expected.len()];
+        let built = Declared::new(&plan, None).unwrap().build(&plan, &hosts).unwrap();
+        let commands =
+            built.iter().map(|node| node.sidecars.get(1).map_or(&node.command, |beacon| &beacon.command));
+        let peers: String = commands
+            .map(|words| words.iter().skip_while(|word| *word != "--min-sync-peers").nth(1).unwrap().as_str())
+            .collect();
+        assert_eq!(peers, expected, "{nodes}");
+    }
 }
 
 #[test]
