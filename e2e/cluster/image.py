@@ -28,7 +28,7 @@ def arguments():
     parser.add_argument("--entry", required=True, help="program that the image runs")
     parser.add_argument("--user", default="", help="UID:GID that it runs as (default: root)")
     parser.add_argument("--libraries", action="store_true", help="add the shared libraries that the files load")
-    parser.add_argument("--strip", action="store_true", help="leave out the symbols of the files that are programs")
+    parser.add_argument("--strip", action="store_true", help="leave out the symbols of programs and their libraries")
     return parser.parse_args()
 
 
@@ -51,7 +51,7 @@ def libraries(program):
 
 
 def stripped(program: str, folder: str) -> str:
-    """A copy of a program in the folder, without its symbols. A panic still names its file and line."""
+    """A copy of a program or library in the folder, without its symbols. A panic still names its file and line."""
     copy = os.path.join(tempfile.mkdtemp(dir=folder), "program")
     subprocess.run(["strip", "-o", copy, program], check=True)
     return copy
@@ -123,7 +123,9 @@ def main():
             is_program = os.access(source, os.X_OK)
             files[place] = stripped(source, scratch) if options.strip and is_program else source
             if options.libraries and is_program:
-                files.update(libraries(source))
+                for there, library in libraries(source).items():
+                    # The system's libraries come stripped. A newer GCC's libstdc++ can have 20 MB of debug information.
+                    files[there] = stripped(library, scratch) if options.strip and not library.startswith(SYSTEM) else library
         content = layer(files)
     machine = platform.machine()
     target = {"architecture": ARCHITECTURES.get(machine, machine), "os": "linux"}
