@@ -1,5 +1,5 @@
 //! What a Chain declares about its validators, on the small test node: evidence against them, their voting
-//! power, and the faults that they do not support.
+//! power, and the faults that they do not support. Also whether the built-in chain's validators sign again.
 
 use netsplit_e2e::{Edit as _, Lab, exit};
 
@@ -51,6 +51,35 @@ fn evidence_against_a_node_fails_the_run() {
     let (code, outcome) = lab.experiment(&lab.write("voters.yaml", &spec));
     let said = "block 2 has evidence against n-1 (validator 3): double vote";
     assert!(code == exit::FAILED && outcome.words().contains(said), "{}", outcome.words());
+    lab.assert_nothing_left();
+}
+
+/// The validator returns with another key. It follows the chain, and the other three have a quorum.
+#[test]
+fn a_validator_that_never_signs_again_has_not_recovered() {
+    let spec = "
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: silent}
+spec:
+  consensus: {bft: {blockTime: 200ms, timeouts: {propose: 300ms}}}
+  nodes: [{name: v, count: 4}]
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Experiment
+metadata: {name: silent}
+spec:
+  testnet: silent
+  baseline: 1s
+  faults: [{at: 1s, for: 4s, kill: [v-3]}]
+  expect:
+    - script: {at: 1s, in: [v-3], run: cp node.key validator.key}
+    - recover: {within: 1m}
+    - check: {name: voting, within: 5s}
+";
+    let lab = Lab::new();
+    let (code, outcome) = lab.experiment(&lab.write("silent.yaml", spec));
+    assert!(code == exit::FAILED && outcome.words().contains("false on v-3"), "{}", outcome.words());
     lab.assert_nothing_left();
 }
 

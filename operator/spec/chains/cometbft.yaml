@@ -5,8 +5,11 @@ metadata: {name: cometbft}
 spec:
   about: CometBFT with its key-value store; keys and genesis from the seed
   install: set NETSPLIT_COMETBFT to the program or put it on the PATH; in netsplit's repository `make cometbft` builds it, with Go
+  parameters:
+    prunes: {type: boolean, default: false, about: "whether the group's own settings make a node remove or skip old blocks"}
   ports: {peer: [26600/tcp], api: 26601, metrics: 26602}
   quorum: 2/3
+  gracePeriod: 30s
   keys: {node: ed25519, validator: ed25519}
   # An inherited CMTHOME would override any argument.
   env: {CMTHOME: .}
@@ -98,7 +101,7 @@ spec:
       text: '{"height": "0", "round": 0, "step": 0}'
   command: cometbft start
   height: rpc('status').sync_info.latest_block_height | number
-  lowestHeight: rpc('status').sync_info.earliest_block_height | number if node.customized else 1
+  lowestHeight: rpc('status').sync_info.earliest_block_height | number if parameters.prunes else 1
   block:
     get: rpc('blockchain', minHeight=height | string, maxHeight=height | string).block_metas[0]
     id: it.block_id.hash
@@ -107,9 +110,43 @@ spec:
     transactions: (rpc('block', height=height | string).block.data.txs or []) | map('unbase64') | map('sha256')
     # Early versions of 0.38 leave the hash out of the results. The header has the hash of the previous block's state.
     state: rpc('block_results', height=height | string).app_hash or it.header.app_hash or 'genesis'
+    misbehaviour:
+      # This is the hash of an empty list, so a block without evidence needs no further call.
+      evidence: >-
+        [] if it.header.evidence_hash == 'E3B0C44298FC1C149AFBF4C8996FB92427AE41E4649B934CA495991B7852B855'
+        else rpc('block', height=height | string).block.evidence.evidence
+      accused: >-
+        item.value.vote_a.validator_address if item.value.vote_a is defined
+        else (item.value.ByzantineValidators or []) | map(attribute='address')
+      kind: "'double vote at height ' ~ item.value.vote_a.height if item.value.vote_a is defined else 'light client attack'"
+      validatorIds: (node.keys.validator.public | unhex | sha256)[:40] | upper
   identity: rpc('status').node_info.id
   expectedIdentity: (node.keys.node.public | unhex | sha256)[:40]
   peers: rpc('net_info').peers | map(attribute='node_info.id')
   version: rpc('status').node_info.version
   mempool: rpc('num_unconfirmed_txs').total | number
+  # The key-value store accepts the same transaction again.
+  replayProtection: false
   send: rpc('broadcast_tx_sync', tx=('account-' ~ account ~ '=' ~ unique) | base64).hash
+  checks:
+    # A node can follow the chain without signing. Commits can leave out a small or distant validator, so a vote that another
+    # node has received counts too. Over slow links or several hops, a vote can arrive after the next block, and only its signer
+    # keeps it. That record counts only for a validator with less than a tenth of the stake, because a larger one soon proposes.
+    voting:
+      about: each validator signs again
+      if: node.role == 'validator'
+      partOfRecovery: true
+      askPeers: true
+      withinBlocks: 30
+      # The first of the three lists exempts a validator that is jailed.
+      holds: >-
+        rpc('status').sync_info.latest_block_height | number > height + 1 and (
+        (peer.keys.validator.public | unhex | sha256)[:40] | upper in
+        ([rpc('status').validator_info] | selectattr('voting_power', 'eq', '0') | map(attribute='address') | list)
+        + (rpc('blockchain', minHeight=(height + 1) | string).block_metas | map(attribute='header.proposer_address') | list)
+        + (rpc('commit', height=(rpc('status').sync_info.latest_block_height | number - 1) | string).signed_header.commit.signatures
+        | map(attribute='validator_address') | list)
+        or ':' ~ ((peer.keys.validator.public | unhex | sha256)[:40] | upper)[:12] in
+        (rpc('consensus_state').round_state.height_vote_set if node.index != peer.index
+        else rpc('dump_consensus_state').round_state.last_commit if validators | length > 10
+        and (2 * farthestMs + 300 > blockMs or peer.neighbours | length < nodes | length - 1) else []) | tojson)

@@ -22,6 +22,7 @@ spec:
       values: ["", default, nothing, everything, tight]
       about: which states the node keeps; `tight` keeps the newest 5, and can be combined with snapshots
     retainBlocks: {type: integer, default: 0, about: "the number of blocks that the node keeps, or 0 for all"}
+    prunes: {type: boolean, default: false, about: "whether the group's own settings make a node remove or skip old blocks"}
     snapshotInterval: {type: integer, default: 0, about: "the number of blocks between two snapshots, or 0 for none"}
     database: {type: string, default: "", about: "the application's database, such as goleveldb or pebbledb"}
     sync:
@@ -34,6 +35,7 @@ spec:
     in this testnet, because a node with `retainBlocks` prunes only older blocks{% endif %}
   ports: {peer: [26656/tcp], api: 26657, metrics: 26660, named: {rest: {port: 1317}, grpc: {port: 9090}}}
   quorum: 2/3
+  gracePeriod: 30s
   staked: true
   keys: {node: ed25519, validator: ed25519, account: secp256k1}
   files:
@@ -210,10 +212,12 @@ spec:
   height: >-
     [rpc('abci_info').response.last_block_height | default(0) | number, rpc('status').sync_info.latest_block_height | number] | min
     if parameters.sync == 'state' or node.customized else rpc('abci_info').response.last_block_height | default(0) | number
-  # A group's own settings may make its nodes prune, too.
+  # `retainBlocks` excuses no block among the newest ones of that number.
   lowestHeight: >-
-    rpc('status').sync_info.earliest_block_height | number
-    if parameters.retainBlocks or parameters.sync == 'state' or node.customized else 1
+    rpc('status').sync_info.earliest_block_height | number if parameters.prunes or parameters.sync == 'state'
+    else [rpc('status').sync_info.earliest_block_height | number,
+    [rpc('status').sync_info.latest_block_height | number - parameters.retainBlocks + 1, 1] | max] | min
+    if parameters.retainBlocks else 1
   block:
     get: rpc('blockchain', minHeight=height | string, maxHeight=height | string).block_metas[0]
     id: it.block_id.hash
@@ -241,7 +245,12 @@ spec:
   peers: rpc('net_info').peers | map(attribute='node_info.id')
   version: rpc('abci_info').response.version | default('unknown')
   mempool: rpc('num_unconfirmed_txs').total | number
-  votingPower: rpc('status').validator_info.voting_power | number
+  # One call lists at most 100 validators.
+  votingPower: >-
+    rpc('status').validator_info.voting_power | number if peer.index == node.index
+    else none if validators | length > 100
+    else rpc('validators', per_page='100').validators | selectattr('address', 'eq', (peer.keys.validator.public | unhex | sha256)[:40] | upper)
+    | map(attribute='voting_power') | map('number') | sum
   transfers:
     cosmos:
       chainId: "{{ parameters.chainId or testnet }}"
@@ -257,6 +266,27 @@ spec:
     archive: {retainBlocks: 0, snapshotInterval: 10}
     joiner: {sync: [state, blocks]}
   checks:
+    # A node can follow the chain without signing. Commits can leave out a small or distant validator, so a vote that another
+    # node has received counts too. Over slow links or several hops, a vote can arrive after the next block, and only its signer
+    # keeps it. That record counts only for a validator with less than a tenth of the stake, because a larger one soon proposes.
+    voting:
+      about: each validator signs again
+      if: node.role == 'validator'
+      partOfRecovery: true
+      askPeers: true
+      withinBlocks: 30
+      # The first of the three lists exempts a validator that is jailed.
+      holds: >-
+        rpc('status').sync_info.latest_block_height | number > height + 1 and (
+        (peer.keys.validator.public | unhex | sha256)[:40] | upper in
+        ([rpc('status').validator_info] | selectattr('voting_power', 'eq', '0') | map(attribute='address') | list)
+        + (rpc('blockchain', minHeight=(height + 1) | string).block_metas | map(attribute='header.proposer_address') | list)
+        + (rpc('commit', height=(rpc('status').sync_info.latest_block_height | number - 1) | string).signed_header.commit.signatures
+        | map(attribute='validator_address') | list)
+        or ':' ~ ((peer.keys.validator.public | unhex | sha256)[:40] | upper)[:12] in
+        (rpc('consensus_state').round_state.height_vote_set if node.index != peer.index
+        else rpc('dump_consensus_state').round_state.last_commit if 10 * peer.stake < validators | sum(attribute='stake')
+        and (2 * farthestMs + 300 > blockMs or peer.neighbours | length < nodes | length - 1) else []) | tojson)
     # A node keeps the states since its last snapshot, so rare snapshots delay this for too long.
     pruning:
       about: old states are still removed

@@ -1,6 +1,10 @@
 //! The checks that a Chain brings for its own nodes, and the expectation that names one of them.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::LazyLock,
+    time::Duration,
+};
 
 use serde::{Deserialize, Serialize};
 
@@ -10,9 +14,23 @@ use crate::form::{Written, between, selectors, text};
 use crate::read::declaration::source;
 use crate::report::Report;
 use crate::units::{self, clip};
-use crate::{Declaration, NodeGroup, Testnet};
+use crate::{Declaration, NodeGroup, Role, Testnet};
 
 const MOST_BLOCKS: u32 = 10_000;
+
+/// The checks of the built-in chain, which evaluates them itself. `holds` only describes what it does.
+static OF_BUILT_IN: LazyLock<BTreeMap<String, ChainCheck>> = LazyLock::new(|| {
+    let voting = ChainCheck {
+        about: Some("each validator signs again".to_owned()),
+        condition: Some("node.role == 'validator'".to_owned()),
+        holds: "signedHeight > height".to_owned(),
+        each_block: false,
+        ask_peers: true,
+        within_blocks: Some(30),
+        part_of_recovery: true,
+    };
+    BTreeMap::from([("voting".to_owned(), voting)])
+});
 
 /// A condition that a correct node meets after any recovery.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
@@ -33,6 +51,10 @@ pub struct ChainCheck {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[field(or = false)]
     pub each_block: bool,
+    /// If true, `holds` is about the node `peer`. It is also evaluated on the other nodes to which the check applies, and must become true on one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(or = false)]
+    pub ask_peers: bool,
     /// The number of block times that a node gets in addition to 5s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = between(1, MOST_BLOCKS))]
@@ -58,11 +80,19 @@ pub struct NamedCheck {
     pub of: Option<Vec<String>>,
 }
 
+/// Returns all checks of a Chain, or those of the built-in chain.
+pub(crate) fn all_of(chain: Option<&Declaration>) -> &BTreeMap<String, ChainCheck> {
+    chain.map_or(&OF_BUILT_IN, |chain| &chain.checks)
+}
+
 impl Testnet {
     /// Returns the names of the checks that apply to a group. A condition with an error does not hold, and
     /// validation reports it.
     pub(crate) fn checks_of(&self, group: &NodeGroup) -> BTreeSet<String> {
-        let Some(chain) = self.declaration_of(group) else { return BTreeSet::new() };
+        let Some(chain) = self.declaration_of(group) else {
+            let applies = !self.chain.is_declared() && group.role == Role::Validator;
+            return OF_BUILT_IN.keys().filter(|_| applies).cloned().collect();
+        };
         let facts = Facts::of(&chain, self, group);
         let applies =
             |check: &ChainCheck| check.condition.as_ref().is_none_or(|it| facts.satisfy(it) == Ok(true));
@@ -82,6 +112,9 @@ pub(crate) fn check_chain(report: &mut Report, chain: &Declaration) {
         let path = format!("spec.checks.{}", clip(name));
         if let Some(Err(why)) = check.condition.as_ref().map(|it| Facts::sample(chain).satisfy(it)) {
             report.problem(&format!("{path}.if"), why);
+        }
+        if check.ask_peers && check.each_block {
+            report.problem(&path, "has both `askPeers` and `eachBlock`: keep one");
         }
         if check.within_blocks.is_some_and(|blocks| !(1..=MOST_BLOCKS).contains(&blocks)) {
             report.problem(&format!("{path}.withinBlocks"), format!("must be between 1 and {MOST_BLOCKS}"));

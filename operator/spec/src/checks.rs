@@ -275,6 +275,9 @@ pub struct OfChain {
     pub about: Option<String>,
     /// See [`ChainCheck::each_block`](crate::ChainCheck::each_block).
     pub each_block: bool,
+    /// The nodes that may answer for one another, if the check has [`ask_peers`](crate::ChainCheck::ask_peers).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub witnesses: Vec<NodeIndex>,
 }
 
 /// A `script` with its defaults filled in.

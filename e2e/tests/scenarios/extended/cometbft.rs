@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use netsplit_e2e::{Experiment, Lab, PATIENCE, Testnet, exit, until};
+use netsplit_e2e::{Edit as _, Experiment, Lab, PATIENCE, Testnet, exit, until};
 
 use crate::chains::{passes, read};
 
@@ -82,6 +82,60 @@ fn round_trips_ms(lab: &Lab, from: &str) -> BTreeMap<String, f64> {
         );
     }
     trips
+}
+
+/// The validator returns with a record of its last vote that is far ahead of the chain, so it refuses to sign.
+#[test]
+fn a_validator_that_follows_the_chain_without_signing_fails() {
+    const SPEC: &str = r#"
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: silent}
+spec: {chain: {name: CHAIN}, blockTime: 500ms, nodes: [{name: v, count: 4}]}
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Experiment
+metadata: {name: silent}
+spec:
+  testnet: silent
+  faults: [{at: 3s, for: 4s, kill: [v-3]}]
+  expect:
+    - script: {at: 4s, in: [v-3], run: "sed -i 's/\"height\": \"/&99999/' data/priv_validator_state.json"}
+    - recover: {within: 1m}
+    - check: {name: voting, within: 15s}
+"#;
+    let lab = Lab::with_cometbft();
+    for chain in ["cometbft", "cometbft-testnet"] {
+        let (code, outcome) = lab.experiment(&lab.write("silent.yaml", &SPEC.edited("CHAIN", chain)));
+        assert!(code == exit::FAILED && outcome.words().contains("false on v-3"), "{}", outcome.words());
+    }
+}
+
+/// The new version signs, but sends nothing. With blocks this fast, only a small validator's own record would count.
+#[test]
+fn a_validator_whose_votes_reach_nobody_fails() {
+    let spec = "
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: mute}
+spec:
+  chain: {name: cometbft}
+  blockTime: 200ms
+  # A variable overrides only a key that the file has.
+  nodes: [{name: v, count: 4, patches: [{file: config/config.toml, add: {consensus.peer_gossip_sleep_duration: 100ms}}]}]
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Experiment
+metadata: {name: mute}
+spec:
+  testnet: mute
+  faults: [{at: 2s, upgrade: [v-3], to: {env: {CMT_CONSENSUS_PEER_GOSSIP_SLEEP_DURATION: 1h}}}]
+  settle: 15s
+  expect: [{recover: {within: 1m}}, {check: {name: voting, within: 15s}}]
+";
+    let lab = Lab::with_cometbft();
+    let (code, outcome) = lab.experiment(&lab.write("mute.yaml", spec));
+    assert!(code == exit::FAILED && outcome.words().contains("false on v-3"), "{}", outcome.words());
 }
 
 #[test]

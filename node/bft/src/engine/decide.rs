@@ -47,6 +47,11 @@ impl<A: Application, L: LogStorage> Host<A, L> {
         self.outputs.push(Output::Decided { height: commit.height, id: commit.block, time_ms });
         self.previous_proposal = self.pool.proposed_at(commit.height);
         self.last_members = Some(self.members.clone());
+        let own = self.address;
+        let others = commit.signatures.iter().map(|(signer, _)| *signer).filter(|signer| *signer != own);
+        for signer in others.chain([block.header.proposer]) {
+            self.note_signer(signer, commit.height);
+        }
         self.last_commit = commit;
         self.next_members = Some(Members::new(next));
         Ok(())

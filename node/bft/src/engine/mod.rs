@@ -10,7 +10,7 @@ mod receive;
 mod round_state;
 mod status;
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::fmt;
 use std::time::Duration;
 
@@ -62,6 +62,8 @@ struct Host<A, L> {
     /// The validators of the next height, once this one is decided.
     next_members: Option<Members>,
     last_commit: Commit,
+    /// See [`Engine::signed_height`]. Only verified signatures of validators add an entry.
+    signed_heights: BTreeMap<Address, Height>,
     /// The height of the highest block that a neighbour has proven to be final by sending its commit.
     proven_height: Height,
     /// The time at which the last height was decided by votes or by a pushed decision. It is `None` after
@@ -117,6 +119,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             members,
             next_members: None,
             last_commit,
+            signed_heights: BTreeMap::new(),
             proven_height: 0,
             decided_at: None,
             advanced_at: None,

@@ -95,6 +95,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         }
         host.gossip.commend(&from);
         host.mutes.heard(from, index, vote.height);
+        host.note_signer(vote.validator, vote.height);
         // Feed the vote even if it was already in the pool, because the core may have dropped it.
         if current {
             let vote = vote.to_core();
@@ -204,20 +205,27 @@ impl<A: Application, L: LogStorage> Host<A, L> {
     /// Adds a late precommit to the last commit, so that the next block shows that its signer was present.
     /// The vote is also relayed to neighbours that have muted this node for some validators. They did not
     /// receive from it the whole quorum with which it decided, and may need the remaining votes.
+    ///
+    /// Any other late vote only shows that a distant validator still signs, which takes one vote for each height.
     fn take_late_vote(&mut self, from: PeerId, vote: Vote) {
         let Commit { height, round, block, .. } = self.last_commit;
         let index = self.last_members.as_ref().and_then(|last| last.set.index_of(&vote.validator));
         let needs =
             |id: &PeerId, peer: &Peer| *id != from && peer.muted(height) != 0 && peer.listens(index, height);
-        if (vote.kind, vote.height, vote.round, vote.block)
-            == (VoteKind::Precommit, height, round, Some(block))
-            && index.is_some()
-            && let Err(place) =
-                self.last_commit.signatures.binary_search_by_key(&vote.validator, |(signer, _)| *signer)
-        {
-            if !self.checker().verify_vote(&vote) {
-                return self.blame(from, Misbehaviour::ForgedMessage);
-            }
+        let fits = (vote.kind, vote.height, vote.round, vote.block)
+            == (VoteKind::Precommit, height, round, Some(block));
+        let signatures = &self.last_commit.signatures;
+        let place =
+            signatures.binary_search_by_key(&vote.validator, |(signer, _)| *signer).err().filter(|_| fits);
+        let is_news = vote.height <= height && vote.height > self.signed_height(&vote.validator);
+        if index.is_none() || (place.is_none() && !is_news) {
+            return;
+        }
+        if !self.checker().verify_vote(&vote) {
+            return self.blame(from, Misbehaviour::ForgedMessage);
+        }
+        self.note_signer(vote.validator, vote.height);
+        if let Some(place) = place {
             self.last_commit.signatures.insert(place, (vote.validator, vote.signature));
             self.gossip.spread_to(Message::Vote(vote), needs);
         }

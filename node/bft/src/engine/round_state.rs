@@ -3,7 +3,7 @@
 use malachitebft_core_types::VoteType;
 use netsplit_core::{Address, Height};
 
-use super::{Core, Engine};
+use super::{Core, Engine, Host};
 use crate::{Application, LogStorage, convert};
 
 /// The state of the current height, for status pages and metrics.
@@ -38,6 +38,12 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
         (self.height(), self.core.driver.round().as_u32(), step_name(&self.core))
     }
 
+    /// Returns the highest height for which a validator is known to have taken part, or 0. This node's own votes do
+    /// not count, because they may never have left it.
+    pub fn signed_height(&self, validator: &Address) -> Height {
+        self.host.signed_height(validator)
+    }
+
     pub fn round_state(&self) -> RoundState {
         let (driver, host) = (&self.core.driver, &self.host);
         let round = driver.round();
@@ -57,6 +63,17 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             best_peer_height: host.proven_height + 1,
             guard_refusals: host.guard.refused,
         }
+    }
+}
+
+impl<A, L> Host<A, L> {
+    pub(super) fn signed_height(&self, validator: &Address) -> Height {
+        self.signed_heights.get(validator).copied().unwrap_or(0)
+    }
+
+    pub(super) fn note_signer(&mut self, validator: Address, height: Height) {
+        let known = self.signed_heights.entry(validator).or_default();
+        *known = height.max(*known);
     }
 }
 

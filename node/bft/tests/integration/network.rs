@@ -8,9 +8,25 @@
 use std::time::{Duration, Instant};
 
 use crate::support::{self, Net, engines, peer};
-use netsplit_bft::{Message, limits};
+use netsplit_bft::{EngineConfig, Message, limits};
 
 const MS: Duration = Duration::from_millis(1);
+
+/// The last validator is too small to propose, and its votes arrive several blocks late.
+#[test]
+fn a_node_knows_which_validators_still_sign() {
+    let silent = support::validator_key(2);
+    let without_key = |config: &mut EngineConfig, _: &mut _| {
+        config.validator_key.take_if(|key| key.public() == silent.public());
+    };
+    let mut net = Net::mesh(engines(&[1_000, 1_000, 100, 1], 0, without_key), 20 * MS);
+    net.slow.insert(3, 3_000 * MS);
+    net.run_until(120_000 * MS, |net| net.heights().iter().all(|height| *height >= 30));
+    let engine = net.engines[0].as_ref().unwrap();
+    let signed = [0, 1, 2, 3].map(|i| engine.signed_height(&support::validator_key(i).public()));
+    assert_eq!(signed.map(|height| height > 15), [true, true, false, true], "{signed:?}");
+    assert!(net.blamed.is_empty(), "{:?}", net.blamed);
+}
 
 #[test]
 fn blocks_come_at_the_block_time() {
@@ -75,7 +91,7 @@ fn every_leaf_of_a_large_star_follows() {
 /// request.
 #[test]
 fn large_blocks_travel_in_parts() {
-    let large = |_: &mut netsplit_bft::EngineConfig, app: &mut support::ListApp| app.filling = 3_500_000;
+    let large = |_: &mut EngineConfig, app: &mut support::ListApp| app.filling = 3_500_000;
     let mut net = Net::mesh(engines(&[1, 1, 1, 1], 0, large), 20 * MS);
     net.keep_sent = true;
     net.run_until(10_000 * MS, |net| net.heights().iter().all(|height| *height >= 3));
@@ -123,8 +139,7 @@ fn one_far_validator_does_not_lengthen_timeouts() {
 /// fetches the blocks that it missed.
 #[test]
 fn a_node_that_refuses_blocks_still_follows_decisions() {
-    let refuses =
-        |_: &mut netsplit_bft::EngineConfig, app: &mut support::ListApp| app.refuses = app.proposer == 3;
+    let refuses = |_: &mut EngineConfig, app: &mut support::ListApp| app.refuses = app.proposer == 3;
     let mut net = Net::mesh(engines(&[1, 1, 1, 1], 0, refuses), 20 * MS);
     net.run_until(20_000 * MS, |net| net.heights().iter().all(|height| *height >= 10));
     for height in 1..=10 {

@@ -69,7 +69,11 @@ impl<S: Store, L: LogStorage> Consensus for Bft<S, L> {
         wire::Status {
             validators: set
                 .iter()
-                .map(|one| wire::Validator { address: one.address.to_string(), power: one.power })
+                .map(|one| wire::Validator {
+                    address: one.address.to_string(),
+                    power: one.power,
+                    signed_height: Some(self.engine.signed_height(&one.address)),
+                })
                 .collect(),
             proposers: (height..height + FORESEEN)
                 .map(|height| set.proposer_index(height, 0) as u32)

@@ -11,7 +11,8 @@ use futures::stream::{self, StreamExt};
 use hyper_util::rt::TokioIo;
 use netsplit_proto::node::node_client::NodeClient;
 use netsplit_proto::node::{
-    GetAccountRequest, GetStatusRequest, StreamBlocksRequest, SubmitTransactionsRequest, TakeSightingsRequest,
+    GetAccountRequest, GetStatusRequest, StreamBlocksRequest, SubmitTransactionsRequest,
+    TakeSightingsRequest, Validator,
 };
 use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
@@ -53,10 +54,17 @@ impl fmt::Debug for NetsplitClient {
 impl NetsplitClient {
     /// Creates a client. This must be called within a tokio runtime.
     pub fn new(node: &str, connector: Connector) -> Self {
-        Self {
-            node: node.to_owned(),
-            api: NodeClient::new(channel(connector)).max_decoding_message_size(ANSWER_BYTES),
-        }
+        Self::on_channel(node, channel(connector))
+    }
+
+    pub fn on_channel(node: &str, channel: Channel) -> Self {
+        Self { node: node.to_owned(), api: NodeClient::new(channel).max_decoding_message_size(ANSWER_BYTES) }
+    }
+
+    /// Returns the validators of the node's current height. The list is empty if its consensus was too busy to answer.
+    pub async fn validators(&self) -> Result<Vec<Validator>, ClientError> {
+        let mut api = self.api.clone();
+        Ok(timed_call(&self.node, "status", api.get_status(GetStatusRequest {})).await?.validators)
     }
 
     /// Returns the sightings that a spy has made since the last call.

@@ -1,4 +1,4 @@
-//! Implements the `metric` and `query` checks for the built-in chain. Expressions use the language of
+//! Implements the checks `metric`, `query` and `voting` for the built-in chain. Expressions use the language of
 //! declared chains, but `rpc(...)` makes a gRPC call whose messages are written as JSON.
 
 use std::sync::{Arc, LazyLock, OnceLock};
@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use netsplit_chain_api::{ArtifactsError, ClientError, Connector, Inspector, Network};
 use netsplit_config::{API_PORT, HTTP_PORT};
 use netsplit_declared::{Declared, Rpc};
-use netsplit_plan::TestnetPlan;
+use netsplit_plan::{TestnetPlan, experiment::Answer};
 use netsplit_spec::{API_VERSION, Document};
 use prost::Message as _;
 use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, MethodDescriptor, SerializeOptions};
@@ -19,7 +19,11 @@ use tonic::{
     transport::Channel,
 };
 
-use crate::client::{channel, timed_call};
+use crate::{
+    client::{NetsplitClient, channel, timed_call},
+    keys::validator_key,
+    voting,
+};
 
 const CALL: &str = "the query";
 const SERVICES: [&str; 2] = ["netsplit.node.v1.Node", "netsplit.ledger.v1.Ledger"];
@@ -59,9 +63,42 @@ pub(crate) fn inspector(plan: &TestnetPlan, network: &Network) -> Result<Arc<dyn
         connector: network(name, API_PORT),
         channel: OnceLock::new(),
     };
-    let rpc: Arc<dyn Rpc> = Arc::new(Nodes(plan.nodes.iter().map(|planned| node(&planned.name)).collect()));
+    let nodes = Arc::new(Nodes(plan.nodes.iter().map(|planned| node(&planned.name)).collect()));
+    let rpc: Arc<dyn Rpc> = nodes.clone();
     let declared = Declared::new(&TestnetPlan { declaration: Some(declaration), ..plan.clone() }, None)?;
-    Ok(declared.inspector_with(network, Some(&rpc)))
+    let expressions = declared.inspector_with(network, Some(&rpc));
+    Ok(Arc::new(BuiltIn { expressions, nodes, plan: plan.clone() }))
+}
+
+struct BuiltIn {
+    expressions: Arc<dyn Inspector>,
+    nodes: Arc<Nodes>,
+    plan: TestnetPlan,
+}
+
+#[async_trait]
+impl Inspector for BuiltIn {
+    fn check(&self, expression: &str) -> Result<(), String> {
+        self.expressions.check(expression)
+    }
+
+    async fn evaluate(&self, expression: &str, nodes: &[usize]) -> Vec<Answer> {
+        self.expressions.evaluate(expression, nodes).await
+    }
+
+    /// The chain's only check is `voting`.
+    async fn evaluate_check(&self, _: &str, node: usize, peer: usize, height: u64) -> Answer {
+        let node = &self.nodes.0[node];
+        let address = validator_key(&self.plan, &self.plan.nodes[peer].name).public().to_string();
+        match NetsplitClient::on_channel(&node.name, node.channel()).validators().await {
+            Ok(validators) => voting::answer(&node.name, &validators, &address, height),
+            Err(error) => Answer::Unanswered(error.with_causes()),
+        }
+    }
+
+    async fn scrape(&self, node: usize, port: Option<&str>) -> Result<String, ClientError> {
+        self.expressions.scrape(node, port).await
+    }
 }
 
 struct Nodes(Vec<Node>);
@@ -71,6 +108,12 @@ struct Node {
     connector: Connector,
     /// The channel is created on first use, because that requires a runtime.
     channel: OnceLock<Channel>,
+}
+
+impl Node {
+    fn channel(&self) -> Channel {
+        self.channel.get_or_init(|| channel(Arc::clone(&self.connector))).clone()
+    }
 }
 
 struct Call {
@@ -115,7 +158,7 @@ impl Rpc for Nodes {
         let Call { method, request } = Call::of(method, params).map_err(refused)?;
         let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
         let path = path.parse().map_err(|error| refused(format!("{path} is not a valid path: {error}")))?;
-        let mut grpc = Grpc::new(node.channel.get_or_init(|| channel(Arc::clone(&node.connector))).clone());
+        let mut grpc = Grpc::new(node.channel());
         let answer = timed_call(&node.name, CALL, async {
             grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
             grpc.unary(tonic::Request::new(request), path, Dynamic(method.output())).await

@@ -19,6 +19,7 @@ mod launch;
 mod mix;
 mod peers;
 mod spies;
+mod voting;
 pub mod wallet;
 mod wire;
 

@@ -90,8 +90,10 @@ impl Checks {
                 task.spawn(sample(inspector, metric, sender));
             }
             (ValidCheck::Query(query), Some(inspector), _) => {
-                let walk =
-                    |node: &usize| Walk::new(*node, Arc::clone(&session.clients[*node]), self.first_height);
+                let reached = session.views().iter().map(|view| view.final_height).max().unwrap_or(0);
+                let walk = |node: &usize| {
+                    Walk::new(*node, Arc::clone(&session.clients[*node]), self.first_height, reached)
+                };
                 let walks = query.of.iter().map(walk).collect();
                 task.spawn(ask(inspector, query, walks, sender));
             }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::join_all;
 use netsplit_chain_api::{ChainClient, Inspector};
 use netsplit_plan::experiment::Answer;
 use netsplit_spec::checks::OfChain;
@@ -18,11 +19,23 @@ pub(super) struct Walk {
     was_false: bool,
     /// Whether a check without `eachBlock` has been true. The nodes need not meet it at the same moment.
     was_true: bool,
+    /// The highest final height of any node when the check began.
+    reached: u64,
+    rounds: usize,
 }
 
 impl Walk {
-    pub fn new(node: usize, client: Arc<dyn ChainClient>, first: u64) -> Self {
-        Self { node, client, next: first.max(1), last: None, was_false: false, was_true: false }
+    pub fn new(node: usize, client: Arc<dyn ChainClient>, first: u64, reached: u64) -> Self {
+        Self {
+            node,
+            client,
+            next: first.max(1),
+            last: None,
+            was_false: false,
+            was_true: false,
+            reached,
+            rounds: 0,
+        }
     }
 
     /// Returns the node's answer in one round.
@@ -31,7 +44,7 @@ impl Walk {
             return Answer::Truth(true);
         }
         if !check.each_block {
-            let answer = inspector.evaluate_check(&check.name, self.node, 0).await;
+            let answer = self.ask_with_witness(inspector, check).await;
             self.was_true = answer == Answer::Truth(true);
             return answer;
         }
@@ -44,7 +57,7 @@ impl Walk {
             },
         };
         while self.next <= last {
-            match inspector.evaluate_check(&check.name, self.node, self.next).await {
+            match inspector.evaluate_check(&check.name, self.node, self.node, self.next).await {
                 Answer::Truth(true) => (self.next, self.was_false) = (self.next + 1, false),
                 Answer::Truth(false) => {
                     self.was_false = true;
@@ -58,6 +71,23 @@ impl Walk {
             }
         }
         Answer::Truth(true)
+    }
+
+    /// Asks the node itself and one of the check's witnesses. These take turns, so that the work of a round grows only
+    /// with the number of nodes.
+    async fn ask_with_witness(&mut self, inspector: &dyn Inspector, check: &OfChain) -> Answer {
+        let others: Vec<usize> = check.witnesses.iter().copied().filter(|it| *it != self.node).collect();
+        let witness = (self.node + self.rounds).checked_rem(others.len()).map(|turn| others[turn]);
+        self.rounds += 1;
+        let ask = |asked| inspector.evaluate_check(&check.name, asked, self.node, self.reached);
+        let answers = join_all([self.node].into_iter().chain(witness).map(ask)).await;
+        // A node that gives no usable answer might have said that the check holds.
+        let rank = |answer: &Answer| match answer {
+            Answer::Truth(true) => 0,
+            Answer::Truth(false) => 2,
+            _ => 1,
+        };
+        answers.into_iter().min_by_key(rank).expect("the node itself is always asked")
     }
 
     /// Returns the height of the node's oldest block, if it has pruned or skipped the next one.
@@ -74,7 +104,7 @@ mod tests {
     use super::*;
 
     /// A node with a character for each block from height 1: the check is true (`t`) or false (`f`) for it, the call
-    /// fails (`e`), or the block is pruned (`-`).
+    /// fails (`e`), or the block is pruned (`-`). The witness `n` answers with the character that is `n` places further.
     struct Node(Mutex<&'static str>);
 
     #[async_trait::async_trait]
@@ -104,8 +134,8 @@ mod tests {
             unreachable!()
         }
 
-        async fn evaluate_check(&self, _: &str, _: usize, height: u64) -> Answer {
-            match self.0.lock().as_bytes().get(height.saturating_sub(1) as usize) {
+        async fn evaluate_check(&self, _: &str, asked: usize, _: usize, height: u64) -> Answer {
+            match self.0.lock().as_bytes().get(height as usize - 1 + asked) {
                 Some(truth @ (b't' | b'f')) => Answer::Truth(*truth == b't'),
                 _ => Answer::Unusable(String::new()),
             }
@@ -116,11 +146,34 @@ mod tests {
         }
     }
 
+    fn check(each_block: bool, witnesses: &[usize]) -> OfChain {
+        OfChain { name: String::new(), about: None, each_block, witnesses: witnesses.to_vec() }
+    }
+
+    #[tokio::test]
+    async fn the_witnesses_take_turns_and_one_true_answer_is_enough() {
+        let (yes, no, unusable) =
+            (Answer::Truth(true), Answer::Truth(false), Answer::Unusable(String::new()));
+        for (answers, expected) in [
+            ("fff", [&no, &no]),
+            ("fft", [&no, &yes]),
+            ("etf", [&yes, &yes]),
+            ("fef", [&unusable, &no]),
+            ("eff", [&unusable, &unusable]),
+        ] {
+            let node = Arc::new(Node(Mutex::new(answers)));
+            let mut walk = Walk::new(0, node.clone(), 1, 1);
+            for expected in expected {
+                assert_eq!(walk.answer(&*node, &check(false, &[0, 1, 2])).await, *expected, "{answers}");
+            }
+        }
+    }
+
     #[tokio::test]
     async fn a_node_that_has_met_a_check_is_not_asked_again() {
-        let check = OfChain { name: String::new(), about: None, each_block: false };
+        let check = check(false, &[]);
         let node = Arc::new(Node(Mutex::new("")));
-        let mut walk = Walk::new(0, node.clone(), 1);
+        let mut walk = Walk::new(0, node.clone(), 1, 1);
         for (truth, expected) in [("f", false), ("t", true), ("f", true)] {
             *node.0.lock() = truth;
             assert_eq!(walk.answer(&*node, &check).await, Answer::Truth(expected));
@@ -140,10 +193,10 @@ mod tests {
             (&["ttet"], Answer::Unusable(String::new())),
             (&["t"], Answer::Unusable(String::new())),
         ];
-        let check = OfChain { name: String::new(), about: None, each_block: true };
+        let check = check(true, &[]);
         for (rounds, expected) in cases {
             let node = Arc::new(Node(Mutex::new("")));
-            let mut walk = Walk::new(0, node.clone(), 2);
+            let mut walk = Walk::new(0, node.clone(), 2, 2);
             let mut answer = None;
             for blocks in rounds {
                 *node.0.lock() = blocks;

@@ -1,8 +1,8 @@
 //! Follows the voting power that the nodes report, and computes quorums from it.
 //!
-//! A node that is down or cut off learns of a change only once it has caught up. Each *division* of the nodes by
-//! faults is therefore checked afterwards: the same side must have had a quorum with any power between the lowest and
-//! the highest that each node has reported around that time.
+//! A node that is down or cut off learns of a change only once it has caught up, and not every Chain lets another node
+//! report for it. Each *division* of the nodes by faults is therefore checked afterwards: the same side must have had a
+//! quorum with any power between the lowest and the highest that each node has had around that time.
 
 use std::{
     borrow::Cow,
@@ -20,12 +20,15 @@ use crate::{Effect, expectations::QuorumNeed};
 /// The number of answers that confirm a power. A node that has just started may not know its power yet.
 const CONFIRMATIONS: usize = 3;
 
-/// A node's latest answer about its own voting power.
+/// The latest answer about a node's voting power.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PowerObserved {
     pub asked_at_ms: u64,
-    /// The node's final height at that time.
+    /// The final height of the node that has answered.
     pub height: u64,
+    /// Whether the answer is from the node that is furthest ahead, because this one has fallen behind.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_from_peer: bool,
     /// The power, or the reason why the answer has none.
     pub power: Result<u64, String>,
 }
@@ -76,15 +79,15 @@ struct Readings {
     recent: VecDeque<(u64, u64)>,
     /// Why the latest answer had no power.
     error: Option<String>,
-    /// The lowest and the highest confirmed power since the oldest of the divisions began.
-    range: Option<(u64, u64)>,
 }
 
 impl Readings {
     fn see(&mut self, seen: &PowerObserved) {
         self.asked_at_ms = seen.asked_at_ms;
         self.error = seen.power.clone().err();
-        if let Some(power) = seen.power.as_ref().ok().filter(|_| seen.height > self.away_height) {
+        if let Some(power) =
+            seen.power.as_ref().ok().filter(|_| seen.is_from_peer || seen.height > self.away_height)
+        {
             self.recent.push_back((seen.height, *power));
             self.recent.drain(..self.recent.len().saturating_sub(2 * CONFIRMATIONS - 1));
         }
@@ -113,6 +116,18 @@ struct Division {
     judges: BTreeSet<usize>,
     /// The chain's height when the division ended.
     end_height: Option<u64>,
+    /// The lowest and the highest confirmed power of each node since the division began.
+    ranges: Vec<Option<(u64, u64)>>,
+}
+
+impl Division {
+    fn widen_ranges(&mut self, nodes: &[Readings]) {
+        self.ranges.resize(nodes.len(), None);
+        for (range, readings) in self.ranges.iter_mut().zip(nodes) {
+            let widen = |now: u64| range.map_or((now, now), |(low, high)| (low.min(now), high.max(now)));
+            *range = readings.power().map(widen);
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -129,21 +144,21 @@ fn has_quorum(finality: &Finality, side: &[NodeIndex]) -> bool {
 impl State {
     /// Call this at each step, once the step's blocks are recorded.
     pub(super) fn see_voting_powers(&mut self, log: &mut Log, observed: &Observed) {
-        if observed.voting_powers.is_empty() || self.has_no_expectations() || self.ending.is_some() {
+        if observed.voting_powers.is_empty() || self.is_manual || self.ending.is_some() {
             return;
         }
         self.powers.nodes.resize_with(self.nodes.list.len(), Readings::default);
         for (index, (node, seen)) in self.nodes.list.iter().zip(&observed.voting_powers).enumerate() {
             let readings = &mut self.powers.nodes[index];
             let is_suspended = self.history.is(index, Condition::Suspended);
-            if self.phase == Phase::Pending || is_suspended || !node.is_watched() {
+            let is_away = self.phase == Phase::Pending || is_suspended || !node.is_watched();
+            if is_away {
                 readings.away_height = self.nodes.height;
-            } else if let Some(seen) = seen.as_ref().filter(|seen| seen.asked_at_ms != readings.asked_at_ms) {
+            }
+            let new = seen.as_ref().filter(|seen| seen.asked_at_ms != readings.asked_at_ms);
+            if let Some(seen) = new.filter(|seen| seen.is_from_peer || !is_away) {
                 readings.see(seen);
             }
-            let earlier = readings.range.filter(|_| !self.powers.divisions.is_empty());
-            let widen = |now: u64| earlier.map_or((now, now), |(low, high)| (low.min(now), high.max(now)));
-            readings.range = readings.power().map(widen);
         }
         self.adopt_powers(log);
         self.see_division(log.now_ms);
@@ -218,7 +233,12 @@ impl State {
                 }
                 let judges: BTreeSet<usize> = judges.collect();
                 if !judges.is_empty() {
-                    self.powers.divisions.push(Division { sides, judges, end_height: None });
+                    self.powers.divisions.push(Division {
+                        sides,
+                        judges,
+                        end_height: None,
+                        ranges: Vec::new(),
+                    });
                 }
             }
         }
@@ -227,7 +247,8 @@ impl State {
     /// Records a doubt for each division whose quorum is uncertain, and forgets those that need no more answers.
     fn check_divisions(&mut self) {
         let mut divisions = std::mem::take(&mut self.powers.divisions);
-        divisions.retain(|division| {
+        divisions.retain_mut(|division| {
+            division.widen_ranges(&self.powers.nodes);
             let Some(text) = self.uncertainty(division) else {
                 return self.unconfirmed_node(division).is_some();
             };
@@ -240,8 +261,7 @@ impl State {
 
     /// Describes a side whose quorum may have been other than the run has assumed.
     fn uncertainty(&self, division: &Division) -> Option<String> {
-        let ranges: Vec<(u64, u64)> =
-            self.powers.nodes.iter().map(|node| node.range).collect::<Option<_>>()?;
+        let ranges: Vec<(u64, u64)> = division.ranges.iter().copied().collect::<Option<_>>()?;
         let fraction = self.finality.fraction?;
         let (side, _) = division.sides.iter().find(|(side, is_assumed)| {
             // The powers that speak most against the assumption.
@@ -264,7 +284,9 @@ impl State {
     fn unconfirmed_node(&self, division: &Division) -> Option<NodeIndex> {
         self.powers.nodes.iter().zip(&self.nodes.list).position(|(readings, node)| {
             let heights = readings.confirmed_height().zip(division.end_height);
-            heights.is_none_or(|(confirmed, end)| confirmed < end && !node.is_known_down())
+            // A node that a fault keeps down will report once it is back.
+            let is_gone = node.is_known_down() && !node.is_down_as_asked();
+            heights.is_none_or(|(confirmed, end)| confirmed < end && !is_gone)
         })
     }
 

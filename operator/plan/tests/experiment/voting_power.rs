@@ -18,7 +18,8 @@ fn verdict(world: World, nodes: &str, expect: &str, answer: Answer) -> Verdict {
     let edit = Box::new(move |now, observed: &mut Observed| {
         let of = |(index, node): (usize, &NodeObserved)| {
             let power = Ok(if index < 4 { 70 } else { 0 });
-            let mut seen = PowerObserved { asked_at_ms: now, height: node.final_height, power };
+            let mut seen =
+                PowerObserved { asked_at_ms: now, height: node.final_height, is_from_peer: false, power };
             answer(now, index, &mut seen);
             Some(seen)
         };
@@ -108,6 +109,32 @@ fn an_unknown_power_invalidates_a_pass_that_depends_on_it() {
     }
 }
 
+/// With its whole stake, the first node would take the quorum away when the second one is cut off.
+#[test]
+fn a_peer_reports_in_time_that_a_node_which_is_down_was_jailed() {
+    let run = |is_from_peer: bool| {
+        let edit = Box::new(move |now, observed: &mut Observed| {
+            let top = observed.nodes[5].final_height;
+            let of = |(index, node): (usize, &NodeObserved)| {
+                let is_from_peer = is_from_peer && node.final_height + 2 < top;
+                let is_jailed = index == 0 && now > 4_000;
+                let power = Ok([70, 60, 70, 70, 0, 0][index] * u64::from(!is_jailed));
+                let height = if is_from_peer { top } else { node.final_height };
+                Some(PowerObserved { asked_at_ms: now, height, is_from_peer, power })
+            };
+            observed.voting_powers = observed.nodes.iter().enumerate().map(of).collect();
+        });
+        let faults = "{at: 2s, for: 12s, kill: [validator-0]}, \
+                      {at: 8s, for: 3s, partition: [[validator-1], [validator-0, validator-2, validator-3, full]]}";
+        let fields = format!("faults: [{faults}]\n  settle: 4s\n  expect: [{PROGRESS}, agreement]");
+        let mut world = World { edit, ignores_cuts: true, thorough: false, ..World::default() };
+        world.run(&experiment(&fields), &|_| false).verdict
+    };
+    assert_unknown(&run(false), "changed or were learned too late");
+    let known = run(true);
+    assert_eq!(known.phase, Phase::Passed, "{known:?}");
+}
+
 #[test]
 fn another_power_excuses_no_fork() {
     let world = World { forks_at: Some(22), ..World::default() };
@@ -118,7 +145,7 @@ fn another_power_excuses_no_fork() {
 #[test]
 fn a_node_that_catches_up_or_errs_once_raises_no_alarm() {
     let verdict = verdict(World::default(), ONE, PROGRESS, |now, node, seen| match (node, now) {
-        (0, 8_000..10_000) => *seen = PowerObserved { asked_at_ms: now, height: 15, power: Ok(900) },
+        (0, 8_000..10_000) => *seen = PowerObserved { height: 15, power: Ok(900), ..*seen },
         (0, 10_500) => seen.power = Ok(900),
         (0, 11_000) => seen.power = Err("busy".to_owned()),
         _ => {}

@@ -16,8 +16,8 @@ use crate::expectation::Expectation;
 use crate::read::experiment::{Draft, ExpectDraft};
 use crate::report::Report;
 use crate::units::format_duration;
-use crate::valid::NodeIndex;
-use crate::{ChainCheck, NamedCheck, suggest};
+use crate::valid::{NodeIndex, ValidExpectation};
+use crate::{ChainCheck, NamedCheck, chain_checks, suggest};
 
 const QUERY_WITHIN: Duration = Duration::from_secs(5);
 const SCRIPT_WITHIN: Duration = Duration::from_mins(1);
@@ -91,8 +91,7 @@ impl Place<'_> {
             report.problem(self.path, problem);
             return None;
         }
-        let honest: Vec<NodeIndex> =
-            (0..table.nodes().len()).filter(|node| table.attack(*node).is_none()).collect();
+        let honest: Vec<NodeIndex> = table.honest().collect();
         if honest.is_empty() {
             report.problem(self.path, "the testnet has no honest node: name some in `of`");
         }
@@ -225,11 +224,11 @@ impl Place<'_> {
         self.time_to_ask(report, *within);
         let nodes = self.nodes(report, of.as_deref()).filter(|_| report.was_read(&self.field("name")))?;
         let context = self.context?;
-        let checks = chain_queries(context, name, &nodes, *within);
+        let checks = chain_queries(context, name, &nodes, |default| within.unwrap_or(default));
         if checks.is_empty() {
-            let chains = nodes.iter().filter_map(|node| context.table.declaration_of(*node));
+            let all = nodes.iter().flat_map(|node| chain_checks::all_of(context.table.declaration_of(*node)));
             let known: BTreeMap<&str, &ChainCheck> =
-                chains.flat_map(|chain| &chain.checks).map(|(name, check)| (name.as_str(), check)).collect();
+                all.map(|(name, check)| (name.as_str(), check)).collect();
             let problem = match known.get(name.as_str()).and_then(|check| check.condition.as_ref()) {
                 Some(condition) => format!(
                     "applies only if `{}`, which holds for none of the nodes: remove it",
@@ -323,12 +322,13 @@ impl Place<'_> {
     }
 }
 
-/// Returns a query for each different check with this name, because the nodes may run several Chains.
+/// Returns a query for each different check with this name, because the nodes may run several Chains. `within`
+/// turns the Chain's limit into that of the query.
 fn chain_queries(
     context: &TestnetContext<'_>,
     name: &str,
     nodes: &[NodeIndex],
-    within: Option<Duration>,
+    within: impl Fn(Duration) -> Duration,
 ) -> Vec<ValidCheck> {
     let mut checks: Vec<(&ChainCheck, Vec<NodeIndex>)> = Vec::new();
     for (check, node) in nodes.iter().filter_map(|node| Some((context.table.check(*node, name)?, *node))) {
@@ -339,12 +339,18 @@ fn chain_queries(
     }
     let query = |(check, of): (&ChainCheck, Vec<NodeIndex>)| {
         let blocks = context.block_time.saturating_mul(check.within_blocks.unwrap_or_default());
-        let of_chain =
-            OfChain { name: name.to_owned(), about: check.about.clone(), each_block: check.each_block };
+        let is_witness =
+            |node: &NodeIndex| check.ask_peers && context.table.check(*node, name) == Some(check);
+        let of_chain = OfChain {
+            name: name.to_owned(),
+            about: check.about.clone(),
+            each_block: check.each_block,
+            witnesses: context.table.honest().filter(is_witness).collect(),
+        };
         ValidCheck::Query(ValidQuery {
             expression: check.holds.trim().to_owned(),
             is_compared: false,
-            within: within.unwrap_or(QUERY_WITHIN.saturating_add(blocks).min(LONGEST_WATCH)),
+            within: within(QUERY_WITHIN.saturating_add(blocks).min(LONGEST_WATCH)),
             of,
             of_chain: Some(of_chain),
         })
@@ -353,16 +359,23 @@ fn chain_queries(
 }
 
 /// Returns the checks that `recover` brings with it. An experiment that lists one decides its nodes and its limit.
-pub(super) fn implied_checks(draft: &Draft, context: &TestnetContext<'_>) -> Vec<ValidCheck> {
-    if draft.expect.iter().all(|expectation| expectation.word != "recover") {
-        return Vec::new();
-    }
+/// Any other gets at least the limit of `recover`, because blocks may take much longer than `blockTime`.
+pub(super) fn implied_checks(
+    draft: &Draft,
+    expect: &[ValidExpectation],
+    context: &TestnetContext<'_>,
+) -> Vec<ValidCheck> {
+    let limit = |one: &ValidExpectation| match one {
+        ValidExpectation::Recover { within, .. } => Some(*within),
+        _ => None,
+    };
+    let Some(to_recover) = expect.iter().filter_map(limit).max() else { return Vec::new() };
     let is_listed = |name: &String| {
         draft.expect.iter().any(|it| matches!(&it.check, Some(Expectation::Check(own)) if own.name == *name))
     };
-    let nodes: Vec<NodeIndex> = (0..context.table.nodes().len()).collect();
+    let nodes: Vec<NodeIndex> = context.table.honest().collect();
     let implied = context.table.recovery_checks().into_iter().filter(|name| !is_listed(name));
-    implied.flat_map(|name| chain_queries(context, name, &nodes, None)).collect()
+    implied.flat_map(|name| chain_queries(context, name, &nodes, |default| default.max(to_recover))).collect()
 }
 
 /// Checks that each script with `afterPrevious` follows a script that runs before the end of the run.

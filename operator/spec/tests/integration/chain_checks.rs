@@ -43,6 +43,21 @@ fn recover_implies_a_check_that_is_part_of_recovery_unless_the_experiment_lists_
 }
 
 #[test]
+fn recover_on_the_built_in_chain_asks_whether_the_honest_validators_sign() {
+    let head = "---\napiVersion: netsplit.dev/v1alpha1\nmetadata: {name: c}\nkind:";
+    let text = format!(
+        "{head} Testnet\nspec: {{blockTime: 1s, nodes: [{{name: v, count: 4}}, {{name: b, byzantine: equivocate}}, {{name: f, role: full}}]}}\n\
+         {head} Experiment\nspec: {{testnet: c, faults: [{{at: 5s, for: 1s, kill: [v-0]}}], expect: [{{recover: {{within: 9m}}}}]}}"
+    );
+    let all = netsplit_spec::parse(&text, "c.yaml").unwrap();
+    let [Document::Testnet(testnet), Document::Experiment(experiment)] = &all[..] else { panic!() };
+    let expect = netsplit_spec::validate(experiment, testnet).unwrap().expect;
+    let [_, ValidExpectation::Check(ValidCheck::Query(query))] = &expect[..] else { panic!("{expect:?}") };
+    assert_eq!((&query.of[..], query.within), (&[0, 1, 2, 3][..], Duration::from_mins(9)));
+    assert_eq!(query.of_chain.as_ref().unwrap().witnesses, query.of);
+}
+
+#[test]
 fn a_mistake_says_what_to_do() {
     for (chain, expect, expected) in [
         (CHECKS, "{check: {name: pruned, of: [a]}}", "holds for none of the nodes"),
@@ -50,6 +65,7 @@ fn a_mistake_says_what_to_do() {
         (CHECKS, "check", "needs a name"),
         ("", "{check: {name: pruned}}", "has no `checks`"),
         ("checks: {a: {if: parameters.kep, holds: get('/')}}", "agreement", "spec.checks.a.if"),
+        ("checks: {a: {holds: get('/'), askPeers: true, eachBlock: true}}", "agreement", "keep one"),
         ("vary: {parameters: {kep: [1]}}", "agreement", "`keep`"),
         ("vary: {parameters: {keep: []}}", "agreement", "is empty"),
         ("vary: {archive: {keep: all}}", "agreement", "a whole number"),

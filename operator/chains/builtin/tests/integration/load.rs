@@ -39,6 +39,7 @@ fn plan(accounts: u32) -> TestnetPlan {
         links: None,
         load_script: None,
         background: Vec::new(),
+        secrets: Vec::new(),
         folder: None,
         in_images: false,
         load: Some(Load { transfers_per_second: 100, accounts, mix: None, offers: None }),

@@ -43,6 +43,7 @@ pub fn testnet(chain: Chain, validators: u32, full: u32, topology: Topology) -> 
         links: None,
         load_script: None,
         background: Vec::new(),
+        secrets: Vec::new(),
         folder: None,
         in_images: false,
         load: Some(Load { transfers_per_second: 100, accounts: 3, mix: None, offers: None }),
