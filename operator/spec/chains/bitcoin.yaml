@@ -5,8 +5,11 @@ metadata: {name: bitcoin}
 spec:
   about: bitcoind in regtest; mines on demand
   install: install Bitcoin Core or Bitcoin Knots, or set NETSPLIT_BITCOIND to the path of bitcoind
+  parameters:
+    prunes: {type: boolean, default: false, about: "whether the group's own settings make a node remove or skip old blocks"}
   auth: "t:t"
   ports: {peer: [18444/tcp], api: 18443}
+  gracePeriod: 30s
   finality: {depth: 12}
   # The node writes its block index to disk once an hour, so it loses the whole chain of a younger testnet.
   # The bound is an hour of blocks at the shortest `blockTime`, 10ms, plus those of `prepare`.
@@ -27,7 +30,7 @@ spec:
   prepare: rpc('generatetoaddress', 150, rpc('getnewaddress'))
   produce: rpc('generatetoaddress', 1, rpc('getnewaddress'))
   height: rpc('getblockcount')
-  lowestHeight: rpc('getblockchaininfo').pruneheight | default(1) if node.customized else 1
+  lowestHeight: rpc('getblockchaininfo').pruneheight | default(1) if parameters.prunes else 1
   block:
     get: rpc('getblock', rpc('getblockhash', height), 1)
     id: it.hash

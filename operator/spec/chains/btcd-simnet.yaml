@@ -8,6 +8,7 @@ spec:
   auth: "t:t"
   tls: {certificate: rpc.cert, key: rpc.key}
   ports: {peer: [18555/tcp], api: 18556}
+  gracePeriod: 30s
   finality: {depth: 12}
   # The node writes its block index to disk every five minutes. The bound is that time at the shortest `blockTime`, 10ms.
   losesRecentBlocks: true
@@ -26,7 +27,7 @@ spec:
     or rpc('node', 'connect', peer.ip | at(peer.ports.peer[0]), 'perm')
   produce: rpc('generate', 1)
   height: rpc('getblockcount')
-  lowestHeight: none if node.customized else 1
+  lowestHeight: 1
   block:
     get: rpc('getblock', rpc('getblockhash', height), 1)
     id: it.hash

@@ -8,6 +8,7 @@ spec:
   auth: "t:t"
   tls: {certificate: rpc.cert, key: rpc.key}
   ports: {peer: [18444/tcp], api: 18443}
+  gracePeriod: 30s
   finality: {depth: 12}
   # btcd always creates .btcd in the home folder that /etc/passwd names. It uses HOME only for a user ID that is not listed there.
   env: {NETSPLIT_ISOLATE_HOME: "1"}
@@ -34,7 +35,7 @@ spec:
     rpc('node', 'connect', peer.ip | at(peer.ports.peer[0]), 'perm')]
   produce: rpc('generate', 1)
   height: rpc('getblockcount')
-  lowestHeight: none if node.customized else 1
+  lowestHeight: 1
   block:
     get: rpc('getblock', rpc('getblockhash', height), 1)
     id: it.hash

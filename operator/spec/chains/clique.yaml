@@ -9,6 +9,7 @@ spec:
   # Each signer of a cut-off minority can still sign one block.
   finality: {depth: 4, perValidator: 50%}
   quorum: 1/2
+  gracePeriod: 30s
   # After a crash, geth rewinds to the last block whose state it has written to disk. It writes a state only after it has
   # spent an hour on executing blocks. The bound assumes 1 ms for each block.
   losesRecentBlocks: true
@@ -41,7 +42,7 @@ spec:
     or [rpc('admin_removePeer', 'enode://' ~ peer.key.public ~ '@' ~ peer.ip | at(26600)),
     rpc('admin_addPeer', 'enode://' ~ peer.key.public ~ '@' ~ peer.ip | at(26600))]
   height: rpc('eth_blockNumber') | number
-  lowestHeight: none if node.customized else 1
+  lowestHeight: 1
   block:
     get: rpc('eth_getBlockByNumber', height | hex, false)
     id: it.hash

@@ -8,9 +8,13 @@ metadata: {name: etcd}
 spec:
   about: etcd; each write is a block
   install: install it with `apt-get install etcd-server`
+  parameters:
+    prunes: {type: boolean, default: false, about: "whether the group's own settings make a node remove or skip old blocks"}
   ports: {peer: [2380/tcp], api: 2379}
   metricsPath: /metrics
   quorum: 1/2
+  # A leader first tries for seven seconds to hand over to another member.
+  gracePeriod: 30s
   unsupported:
     faults: {join: a member that has lost its data must be removed from the cluster and added again}
     roles: {full: every member votes}
@@ -22,10 +26,9 @@ spec:
   produce: "post('/v3/kv/put', {'key': ('block/' ~ (sequence % 256)) | base64, 'value': unique | base64})"
   # A new store has revision 1.
   height: post('/v3/maintenance/status', {}).header.revision | number - 1
-  # Only the metrics show the oldest revision, and reading them is slow. A group's own settings may compact, too.
+  # Only the metrics show the oldest revision, and reading them is slow.
   lowestHeight: >-
-    [metric('etcd_debugging_mvcc_compact_revision') | int - 1, 1] | max if 'compaction' in background
-    else none if node.customized else 1
+    [metric('etcd_debugging_mvcc_compact_revision') | int - 1, 1] | max if 'compaction' in background or parameters.prunes else 1
   block:
     get: >-
       post('/v3/kv/range', {'key': 'block' | base64, 'range_end': 'block0' | base64, 'serializable': true,

@@ -17,6 +17,7 @@ spec:
     execution: {type: string, default: geth, values: [geth, reth], about: the execution client}
     consensus: {type: string, default: prysm, values: [prysm], about: the beacon node and the validator client}
     sync: {type: string, default: genesis, values: [genesis, checkpoint], about: how a full node syncs after a `join`}
+    prunes: {type: boolean, default: false, about: "whether the group's own settings make a node remove or skip old blocks"}
     slasher: {type: boolean, default: false, about: whether the beacon node looks for double votes and reports them}
     preset: {type: string, default: minimal, values: [minimal, mainnet], about: the preset for which the consensus clients were built}
     chainId: {type: integer, default: 1337, about: the chain ID}
@@ -44,7 +45,7 @@ spec:
   staked: true
   quorum: ">=2/3"
   start: {within: "{{ parameters.startWithin or (14 + 4 * (nodes | length)) ~ 's' }}"}
-  gracePeriod: 20s
+  gracePeriod: 1m
   keys: {execution: secp256k1, beacon: secp256k1, jwt: secp256k1}
   files:
     jwt: {template: "{{ node.keys.jwt.secret }}", secret: true}
@@ -85,7 +86,7 @@ spec:
       command: >-
         geth --config geth.toml --datadir data/geth --networkid {{ parameters.chainId }} --cache 64 --nodekey execution.key
         --nodiscover --bootnodes= --discovery.dns= --nat none --ipcdisable --authrpc.jwtsecret jwt --txpool.nolocals
-        --http --http.addr 0.0.0.0 --http.vhosts * --http.api eth,net,web3,admin,txpool --metrics --metrics.addr 0.0.0.0
+        --http --http.addr 0.0.0.0 --http.vhosts * --http.api eth,net,web3,txpool --metrics --metrics.addr 0.0.0.0
     - name: execution
       if: parameters.execution == 'reth'
       image: "{{ parameters.rethImage }}"
@@ -96,7 +97,7 @@ spec:
         reth node --chain genesis/genesis.json --datadir data/reth --p2p-secret-key execution.key
         {% for peer in node.neighbours %} --trusted-peers enode://{{ peer.keys.execution.public }}@{{ peer.host | at(30303) }} {% endfor %}
         --disable-discovery --nat none --ipcdisable --authrpc.jwtsecret jwt --txpool.nolocals --engine.cross-block-cache-size 64
-        --http --http.addr 0.0.0.0 --http.api eth,net,web3,admin,txpool --metrics 0.0.0.0:6060 --log.file.max-files 0 --color never
+        --http --http.addr 0.0.0.0 --http.api eth,net,web3,txpool --metrics 0.0.0.0:6060 --log.file.max-files 0 --color never
     - name: beacon
       if: parameters.consensus == 'prysm'
       image: "{{ parameters.beaconImage }}"
@@ -141,8 +142,7 @@ spec:
     patches: [{file: geth.toml, set: {Eth.SyncMode: snap}}]
   # Heights are the execution layer's block numbers, which have no gaps where a slot is skipped.
   height: rpc('eth_blockNumber') | number
-  lowestHeight: >-
-    rpc('eth_getBlockByNumber', 'earliest', false).number | number if parameters.sync == 'checkpoint' else none if node.customized else 1
+  lowestHeight: rpc('eth_getBlockByNumber', 'earliest', false).number | number if parameters.prunes or parameters.sync == 'checkpoint' else 1
   # The Beacon API cannot name its oldest block. A block's time gives its slot.
   hasBlock: >-
     parameters.sync != 'checkpoint' or exists('/eth/v1/beacon/headers/'

@@ -12,6 +12,7 @@ spec:
     startWithin: {type: string, default: 60s, about: the time that the nodes have to start before the genesis}
     peerScoring: {type: boolean, default: false, about: "whether Lodestar bans peers, as it does with those that a split cuts off"}
     waitForPeers: {type: boolean, default: true, about: "whether Lodestar makes no blocks while it has no peer, or after an epoch without any"}
+    prunes: {type: boolean, default: false, about: "whether the group's own settings make a node remove or skip old blocks"}
     keystores: {type: boolean, default: false, about: "whether validator clients read their keys from keystore files, as in production"}
     generator: {type: string, default: "", about: "a shell script that writes genesis.ssz, usually as {from: FILE}"}
     gethImage: {type: string, default: "", about: geth's image on Kubernetes}
@@ -27,6 +28,7 @@ spec:
       gethMetrics: {port: 6060, metricsPath: /debug/metrics/prometheus, process: geth}
   quorum: ">=2/3"
   start: {within: "{{ parameters.startWithin }}"}
+  gracePeriod: 1m
   unsupported:
     roles: {full: every node runs a validator client}
     faults: {join: a validator that loses its slashing protection may sign twice}
@@ -159,7 +161,7 @@ spec:
     post('/eth/v1/lodestar/connect_peer?peerId=' ~ peer.identity ~ '&multiaddr=/ip4/' ~ peer.ip ~ '/tcp/9000', port='beacon')]
   # Heights are geth's block numbers, which have no gaps where a slot is skipped.
   height: rpc('eth_blockNumber') | number
-  lowestHeight: none if node.customized else 1
+  lowestHeight: rpc('eth_getBlockByNumber', 'earliest', false).number | number if parameters.prunes else 1
   finality: "(rpc('eth_getHeaderByNumber', 'finalized') or {'number': 0}).number | number"
   finalityBlocks: 32
   block:

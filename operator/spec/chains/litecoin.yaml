@@ -5,7 +5,10 @@ metadata: {name: litecoin}
 spec:
   about: litecoind in regtest, for Bitcoin's family; mines on demand
   install: install it with `apt-get install litecoind`
+  parameters:
+    prunes: {type: boolean, default: false, about: "whether the group's own settings make a node remove or skip old blocks"}
   auth: "t:t"
+  gracePeriod: 30s
   finality: {depth: 12}
   # The node writes its block index to disk once an hour, so it loses the whole chain of a younger testnet.
   # The bound is an hour of blocks at the shortest `blockTime`, 10ms, plus those of `prepare`.
@@ -26,7 +29,7 @@ spec:
   prepare: rpc('generatetoaddress', 150, rpc('getnewaddress'))
   produce: rpc('generatetoaddress', 1, rpc('getnewaddress'))
   height: rpc('getblockcount')
-  lowestHeight: rpc('getblockchaininfo').pruneheight | default(1) if node.customized else 1
+  lowestHeight: rpc('getblockchaininfo').pruneheight | default(1) if parameters.prunes else 1
   block:
     get: rpc('getblock', rpc('getblockhash', height))
     id: it.hash

@@ -1,6 +1,9 @@
 //! The Chain documents that are bundled with netsplit.
 
-use std::sync::{Arc, OnceLock};
+use std::{
+    borrow::Cow,
+    sync::{Arc, OnceLock},
+};
 
 use crate::{Declaration, Document, Testnet};
 
@@ -70,6 +73,17 @@ const EARLIER_DIGESTS: &[(&str, &str)] = &[
     ("ethereum-devnet", "61fe51fc"),
     ("cosmos", "d9f2354b"),
     ("ethereum-devnet", "f3320adc"),
+    ("bitcoin", "13ac42a8"),
+    ("btcd", "00b187a7"),
+    ("btcd-simnet", "390a0c73"),
+    ("clique", "4045b49f"),
+    ("cometbft", "3cdd1f5d"),
+    ("cometbft-testnet", "8149541d"),
+    ("cosmos", "64202c60"),
+    ("etcd", "e8231d60"),
+    ("ethereum", "ad9c6c21"),
+    ("ethereum-devnet", "47bc7109"),
+    ("litecoin", "b55ae43e"),
 ];
 
 pub fn find(name: &str) -> Option<&'static Bundled> {
@@ -87,21 +101,50 @@ impl Bundled {
 }
 
 impl Declaration {
-    /// Returns `maxLostBlocks`. A stored testnet keeps its version of a bundled chain, which its user cannot
-    /// edit, so a version from before that field gets the current bound.
-    pub fn loss_bound(&self) -> Option<u32> {
-        self.max_lost_blocks.or_else(|| {
-            let current = find(&self.name).filter(|_| self.loses_recent_blocks)?.declaration();
-            current.max_lost_blocks.filter(|_| self.is_earlier_bundled())
-        })
+    /// See [`Testnet::with_current_rules`].
+    fn take_current_rules(&mut self) {
+        let Some(current) = find(&self.name).map(Bundled::declaration) else { return };
+        self.grace_period = current.grace_period;
+        self.lowest_height.clone_from(&current.lowest_height);
+        self.has_block.clone_from(&current.has_block);
+        self.max_lost_blocks = current.max_lost_blocks.filter(|_| self.loses_recent_blocks);
+        self.replay_protection = current.replay_protection;
+        self.checks.clone_from(&current.checks);
+        // Evidence is read from the result of `get`.
+        if self.block.get == current.block.get {
+            self.block.misbehaviour.clone_from(&current.block.misbehaviour);
+        }
+        for (name, parameter) in &current.parameters {
+            self.parameters.entry(name.clone()).or_insert_with(|| parameter.clone());
+        }
+    }
+
+    /// Returns whether this is an unchanged bundled chain, of this release or of an earlier one.
+    pub(crate) fn is_bundled(&self) -> bool {
+        find(&self.name)
+            .is_some_and(|it| it.declaration().digest() == self.digest() || self.is_earlier_bundled())
     }
 
     fn is_earlier_bundled(&self) -> bool {
-        EARLIER_DIGESTS.contains(&(self.name.as_str(), self.digest().as_str()))
+        find(&self.name).is_some() && EARLIER_DIGESTS.contains(&(self.name.as_str(), self.digest().as_str()))
     }
 }
 
 impl Testnet {
+    /// Returns the testnet as it is run and judged. A stored testnet keeps its version of a bundled chain, on which its
+    /// data depends. Its user cannot edit that copy, so the fields that decide verdicts come from this release.
+    pub fn with_current_rules(&self) -> Cow<'_, Self> {
+        if !self.chain_copies().any(|chain| chain.is_earlier_bundled()) {
+            return Cow::Borrowed(self);
+        }
+        let mut testnet = self.clone();
+        let copies = testnet.declaration.iter_mut().chain(&mut testnet.group_declarations);
+        for chain in copies.filter(|chain| chain.is_earlier_bundled()) {
+            Arc::make_mut(chain).take_current_rules();
+        }
+        Cow::Owned(testnet)
+    }
+
     /// Takes over from the existing testnet what a file leaves to the release: the rules of the built-in chain,
     /// the version of a bundled chain, and whether the nodes run in their images.
     #[must_use]

@@ -100,7 +100,7 @@ pub struct Declaration {
     #[field(or = false)]
     pub loses_recent_blocks: bool,
     /// The most final blocks that `losesRecentBlocks` lets a node lose. A deeper loss fails the run. Without
-    /// this field, a loss of the whole chain or of more than 128 blocks makes the run Invalid.
+    /// this field, a loss of more than 128 blocks makes the run Invalid. A loss of the whole chain never passes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_lost_blocks: Option<u32>,
     /// The faults and roles that netsplit refuses for this chain, each with a reason.
@@ -115,6 +115,11 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[field(form = named(source), or = BTreeMap::new())]
     pub env: BTreeMap<String, String>,
+    /// The variables and string parameters to leave out of reports, besides those whose names say that they are
+    /// secret.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(form = list("names", MAX_ITEMS, source), or = Vec::new())]
+    pub secrets: Vec<String>,
     /// The files to create in a node's folder, by path. Each value is a template, or a map with `template` or
     /// `text` and optionally `secret` and `executable`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -206,8 +211,8 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub mempool: Option<String>,
-    /// An expression for the node's own voting power. With this field, netsplit computes quorums from the
-    /// reported powers instead of the stakes.
+    /// An expression for the node's own voting power, or for that of the node `peer` if it uses that variable.
+    /// With this field, netsplit computes quorums from the reported powers instead of the stakes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub voting_power: Option<String>,
@@ -220,6 +225,10 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[field(or = false)]
     pub send_is_final: bool,
+    /// If false, the chain may include a transaction more than once, and `durability` accepts that. The default
+    /// is true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replay_protection: Option<bool>,
     /// The transfers that netsplit signs itself for the load, as an alternative to `send`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transfers: Option<crate::transfers::Transfers>,

@@ -8,6 +8,7 @@ use crate::declaration::{ChainFile, MAX_ITEMS};
 use crate::form::{Form, HasForm as _, Written, label, list, text};
 use crate::patch::{Patch, patches};
 use crate::read::declaration::{named, source};
+use crate::secrets::{MASK, is_secret_name};
 
 /// The name by which a fault refers to a node's main process, as opposed to its sidecars.
 pub const MAIN_PROCESS: &str = "node";
@@ -115,6 +116,11 @@ pub struct Upgrade {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[field(form = named(short), or = BTreeMap::new())]
     pub env: BTreeMap<String, String>,
+    /// The variables that the testnet or its Chains list in `secrets`. Validation fills this in, and users cannot
+    /// set it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[field(skip)]
+    pub listed_secrets: Vec<String>,
 }
 
 /// Returns the form of a text with a maximum length. The API server needs the limit to estimate the cost of
@@ -148,10 +154,20 @@ pub(crate) fn is_relative(program: &str) -> bool {
     program.contains('/') && !program.starts_with('/')
 }
 
+impl Upgrade {
+    /// Returns whether the value of a variable is [secret](crate::secrets).
+    pub fn is_secret(&self, name: &str) -> bool {
+        is_secret_name(name) || self.listed_secrets.iter().any(|listed| listed == name)
+    }
+}
+
 impl fmt::Display for Upgrade {
     /// Writes a text such as `./new --fast`, or `the group's own` if the upgrade names no program or image.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let variables = self.env.iter().map(|(name, value)| format!("{name}={value}"));
+        let variables = self
+            .env
+            .iter()
+            .map(|(name, value)| format!("{name}={}", if self.is_secret(name) { MASK } else { value }));
         let runs = [&self.image, &self.program]
             .into_iter()
             .flatten()

@@ -6,7 +6,8 @@
 //! after the outage, whether earlier or later. Any other replacement is a fork.
 //!
 //! The depth of a node's loss counts from the highest block that it has ever reported, so that repeated outages
-//! cannot wear a chain down by a few blocks each.
+//! cannot wear a chain down by a few blocks each. No bound excuses the loss of the whole chain, because a node that
+//! discards its database looks the same.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,7 @@ use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    FaultState, FinalBlock, NodeObserved, Observed, Problem, Reason, State, TimelineKind,
+    ExitCause, FaultState, FinalBlock, NodeObserved, Observed, Problem, Reason, State, TimelineKind,
     log::{Log, blocks_text, listed},
     nodes::Nodes,
 };
@@ -33,8 +34,6 @@ pub(super) struct LostBlocks {
     /// The heights of each excused loss, as text.
     excused: Vec<String>,
     excused_at_ms: Option<u64>,
-    /// Whether no block is known to have survived one of those losses.
-    is_whole_chain_excused: bool,
     /// The highest block that each node has lost.
     peaks: BTreeMap<NodeIndex, u64>,
     /// The height of each node at its latest graceful shutdown.
@@ -79,24 +78,24 @@ impl Loss<'_> {
         let Self { node, kept, from, peak } = *self;
         let depth = peak - from + 1;
         let limit = bound.map_or(RECENT_BLOCKS, u64::from);
-        let excuses = |kept: u64| peak - kept <= limit && (kept > 0 || bound.is_some());
-        let (reason, why) = if excuses(kept) {
+        let (reason, why) = if kept > 0 && peak - kept <= limit {
             return None;
-        } else if excuses(from - 1) {
-            let why = "netsplit does not remember the older blocks, so the loss may be deeper than \
-                       `maxLostBlocks` allows: repeat the run on a new testnet";
-            (Reason::LossNotBounded, why.to_owned())
-        } else if bound.is_some() {
+        } else if bound.is_some() && depth > limit {
             (
                 Reason::FinalBlocksLost,
                 format!("that is {depth} blocks, but its Chain has `maxLostBlocks: {limit}`"),
             )
+        } else if from == 1 {
+            let why = "that is the whole chain, so nothing shows that the node keeps any block: leave one node running";
+            (Reason::LossNotBounded, why.to_owned())
+        } else if depth <= limit {
+            let why = "netsplit does not remember the older blocks, so the loss may be deeper, or even the whole \
+                       chain: leave one node running";
+            (Reason::LossNotBounded, why.to_owned())
         } else {
-            let what =
-                if from == 1 { "the whole chain".to_owned() } else { format!("more than {limit} blocks") };
             let why = format!(
-                "`losesRecentBlocks` alone does not excuse a loss of {what}: set `maxLostBlocks` in its Chain to \
-                 the number of blocks that the node may lose by design"
+                "`losesRecentBlocks` alone does not excuse a loss of more than {limit} blocks: set `maxLostBlocks` in its \
+                 Chain to the number of blocks that the node may lose by design"
             );
             (Reason::LossNotBounded, why)
         };
@@ -114,8 +113,12 @@ impl Loss<'_> {
 /// Returns whether this fault has ended the node without a complete shutdown. The node's exits are those of an
 /// earlier fault until it exits again, so the caller has to ask anew in each step.
 fn has_crashed(node: Option<&NodeObserved>, fault: &FaultState) -> bool {
-    let was_hit = node.is_some_and(|node| node.exits.iter().any(|one| one.exit.cause.is_kill()));
-    fault.process().is_some_and(|it| it.what.is_kill() || (it.kill_after_ms.is_some() && was_hit))
+    let has_exit = |cause| node.is_some_and(|node| node.exits.iter().any(|one| one.exit.cause == cause));
+    fault.process().is_some_and(|it| {
+        it.what.is_kill()
+            || has_exit(ExitCause::GraceExpired)
+            || (it.kill_after_ms.is_some() && has_exit(ExitCause::Killed))
+    })
 }
 
 impl LostBlocks {
@@ -149,7 +152,6 @@ impl LostBlocks {
         }
         if is_excused {
             self.excused.push(blocks_text(from, outage.top));
-            self.is_whole_chain_excused |= outage.kept == 0;
         }
     }
 }
@@ -290,8 +292,7 @@ impl State {
             .lost_blocks
             .excused_at_ms
             .is_some_and(|at_ms| now_ms < at_ms + record.finality_ms() + self.settle_ms);
-        !self.has_no_expectations()
-            && (settles || (is_open && !record.has_waited_enough(waited_ms, AWAITED_BLOCKS)))
+        !self.is_manual && (settles || (is_open && !record.has_waited_enough(waited_ms, AWAITED_BLOCKS)))
     }
 
     /// Names the losses. After a fork, it is not known that all nodes had lost those blocks.
@@ -301,15 +302,9 @@ impl State {
         }
         let blocks = listed(self.lost_blocks.excused.iter().cloned());
         let excused = (!blocks.is_empty()).then(|| {
-            let mut text = format!(
+            let text = format!(
                 "all nodes crashed at once and lost the final {blocks}, which the Chain's `losesRecentBlocks` excuses"
             );
-            if self.lost_blocks.is_whole_chain_excused {
-                text.push_str(
-                    "; that excuses the whole chain, so a node that discards its database passes too: a `restart` \
-                     before the crash makes the test stricter",
-                );
-            }
             Problem::new(Reason::RecentBlocksLost, text)
         });
         self.lost_blocks.failure.iter().chain(&self.lost_blocks.doubt).cloned().chain(excused).collect()
@@ -326,7 +321,9 @@ mod tests {
             (1, 2, 129, None, None),
             (1, 2, 130, None, Some(Reason::LossNotBounded)),
             (0, 1, 9, None, Some(Reason::LossNotBounded)),
-            (0, 1, 500, Some(500), None),
+            (1, 2, 501, Some(500), None),
+            (0, 1, 500, Some(500), Some(Reason::LossNotBounded)),
+            (0, 400, 450, Some(500), Some(Reason::LossNotBounded)),
             (0, 1, 501, Some(500), Some(Reason::FinalBlocksLost)),
             (0, 400, 501, Some(500), Some(Reason::LossNotBounded)),
         ] {

@@ -7,6 +7,9 @@ use super::{
     record::Record,
 };
 
+const IF_PRUNED: &str = ". If its own settings make it prune, declare that with the parameter `prunes` of a \
+                         bundled Chain, or in `lowestHeight` of your own";
+
 fn blocks(count: u64) -> String {
     if count == 1 { "1 final block".to_owned() } else { format!("{count} final blocks") }
 }
@@ -16,14 +19,14 @@ pub(super) fn lost(audit: &[Audited]) -> Option<Problem> {
     audit.iter().find_map(|Audited { name, missing, .. }| {
         let MissingBlocks { first, count, .. } = missing.filter(|missing| missing.is_lost)?;
         let text = format!(
-            "{name} has lost {}: it no longer shows block {first}, although its `lowestHeight` is not above that",
+            "{name} has lost {}: it no longer shows block {first}, although its `lowestHeight` is not above that{IF_PRUNED}",
             blocks(count)
         );
         Some(Problem::new(Reason::FinalBlocksLost, text).on_nodes([name]))
     })
 }
 
-/// Returns a remark on the missing blocks of the nodes whose Chain has no `lowestHeight`.
+/// Returns the doubt about the missing blocks of the nodes whose Chain has no `lowestHeight`.
 pub(super) fn unexplained(audit: &[Audited]) -> Option<Problem> {
     let lacking = || {
         audit.iter().filter_map(|it| Some((&it.name, it.missing.filter(|missing| !missing.is_lost)?.count)))
@@ -31,7 +34,8 @@ pub(super) fn unexplained(audit: &[Audited]) -> Option<Problem> {
     let counts = listed(lacking().map(|(name, count)| format!("{} of {name}", blocks(count))));
     (!counts.is_empty()).then(|| {
         let text = format!(
-            "{counts} could not be read again: add `lowestHeight` to the Chain, which tells pruned blocks from lost ones"
+            "{counts} could not be read again, and may be pruned or lost: let the Chain's `lowestHeight` give a \
+             node's oldest block, or 1 if it does not prune"
         );
         Problem::new(Reason::BlocksMissing, text).on_nodes(lacking().map(|(name, _)| name))
     })

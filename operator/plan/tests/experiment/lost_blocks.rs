@@ -62,7 +62,6 @@ fn a_loss_on_all_nodes_at_once_is_excused_and_named() {
     assert_eq!(verdict.phase, Phase::Passed, "{verdict:?}");
     assert_eq!(verdict.reason_codes(), [Reason::RecentBlocksLost]);
     assert!(verdict.reasons()[0].contains("lost the final blocks 6 to 20"), "{verdict:?}");
-    assert!(!verdict.reasons()[0].contains("the whole chain"), "{verdict:?}");
     assert!(verdict.lasted_ms > 14_000, "`settle` counts from the loss: {verdict:?}");
 }
 
@@ -75,8 +74,8 @@ fn a_loss_is_not_excused_unless_it_is_declared_and_all_nodes_have_crashed() {
 }
 
 #[test]
-fn a_shutdown_is_a_crash_only_if_kill_after_has_hit_it() {
-    let ended_by = |cause: ExitCause| {
+fn a_shutdown_is_a_crash_only_if_a_kill_has_ended_it() {
+    let ended_by = |cause: ExitCause, more: &str| {
         let exit = ProcessExit {
             process: "node".to_owned(),
             child_of: None,
@@ -88,14 +87,16 @@ fn a_shutdown_is_a_crash_only_if_kill_after_has_hit_it() {
             panic: None,
             lines: Vec::new(),
         };
-        verdict("restart: [validator, full], killAfter: 20ms", move |now, observed| {
+        verdict(&format!("restart: [validator, full]{more}"), move |now, observed| {
             for node in observed.nodes.iter_mut().filter(|_| now >= 5_500) {
                 node.exits.push(ExitObserved { id: 1, exit: exit.clone() });
             }
         })
     };
-    assert_eq!(ended_by(ExitCause::Killed).reason_codes(), [Reason::RecentBlocksLost]);
-    assert_fork(&ended_by(ExitCause::Shutdown));
+    assert_eq!(ended_by(ExitCause::Killed, ", killAfter: 20ms").reason_codes(), [Reason::RecentBlocksLost]);
+    assert_fork(&ended_by(ExitCause::Shutdown, ", killAfter: 20ms"));
+    let overdue = ended_by(ExitCause::GraceExpired, "");
+    assert_eq!((overdue.phase, &overdue.reason_codes()[0]), (Phase::Invalid, &Reason::FaultNotProven));
 }
 
 #[test]
@@ -151,9 +152,15 @@ fn each_node_is_held_to_the_bound_of_its_own_chain() {
 }
 
 #[test]
-fn a_loss_that_may_be_the_whole_chain_is_invalid_without_a_bound() {
-    let verdict = verdict(ALL, |now, observed| observed.nodes[1].new_blocks.retain(|_| now != 7_500));
-    assert_eq!((verdict.phase, verdict.reason_codes()), (Phase::Invalid, vec![Reason::LossNotBounded]));
+fn a_loss_that_may_be_the_whole_chain_is_invalid_whatever_the_bound() {
+    for bound in [None, Some(100_000)] {
+        let verdict = verdict(ALL, move |now, observed| {
+            observed.nodes[1].new_blocks.retain(|_| now != 7_500);
+            observed.nodes.iter_mut().for_each(|node| node.loss_bound = bound);
+        });
+        assert_eq!((verdict.phase, verdict.reason_codes()), (Phase::Invalid, vec![Reason::LossNotBounded]));
+        assert!(verdict.reasons()[0].ends_with("leave one node running"), "{verdict:?}");
+    }
 }
 
 #[test]

@@ -10,9 +10,9 @@ fn verdict(edit: impl Fn(&mut Observed) + 'static) -> Verdict {
 }
 
 #[test]
-fn a_missing_block_fails_the_run_only_if_the_chain_says_that_it_is_not_pruned() {
+fn a_missing_block_never_passes_and_fails_the_run_if_the_chain_says_that_it_is_not_pruned() {
     for (is_lost, phase, reason) in
-        [(true, Phase::Failed, Reason::FinalBlocksLost), (false, Phase::Passed, Reason::BlocksMissing)]
+        [(true, Phase::Failed, Reason::FinalBlocksLost), (false, Phase::Invalid, Reason::BlocksMissing)]
     {
         let verdict = verdict(move |observed| {
             if let Some(audit) = &mut observed.audit {

@@ -7,6 +7,7 @@ use serde_json::{Value as Json, json};
 use super::document::field;
 use super::tables::Tables;
 use super::{fields, join, scalar, unit, wrong_shape};
+use crate::crd::SecretRef;
 use crate::declaration::{ChainFile, Declaration, FinalityRule, KeyKind, MAX_ITEMS, PeerPort, Quorum};
 use crate::form::{Form, HasForm, between, words};
 use crate::report::Report;
@@ -153,16 +154,26 @@ impl ChainFile {
     pub(crate) fn in_any_form() -> Form<Self> {
         let read = |report: &mut Report, node: &Node, path: &str| {
             if let Value::Scalar { text, .. } = &node.value {
-                return Some(Self { template: Some(text.clone()), ..Self::default() });
+                return Some(Self { template: Some(text.clone()), ..Self::default() }.with_secret_source());
             }
             let file = Self::form().whole().read(report, node, path)?;
             if [&file.template, &file.text, &file.from].into_iter().flatten().count() != 1 {
                 report.problem(path, "needs one of `template`, `text` and `from`");
                 return None;
             }
-            Some(file)
+            Some(file.with_secret_source())
         };
         Form::new(read, text_or_map)
+    }
+
+    /// Marks a file that comes from a Kubernetes Secret as secret. Its reference stands in for its text.
+    fn with_secret_source(mut self) -> Self {
+        let is_reference = |text: &String| SecretRef::parse(text).is_some();
+        if let Some(reference) = self.from.take_if(|from| is_reference(from)) {
+            self.text = Some(reference);
+        }
+        self.secret |= self.text.iter().chain(&self.template).any(is_reference);
+        self
     }
 }
 

@@ -115,7 +115,7 @@ impl Expression {
 
     /// Compiles one of a Chain's `checks`, which follows the rules of a `query`.
     pub fn of_check(chain: &Declaration, name: &str, check: &ChainCheck) -> Result<Self, ArtifactsError> {
-        let own: &[&str] = if check.each_block { &["height"] } else { &[] };
+        let own: &[&str] = if check.ask_peers { &["height", "peer"] } else { &["height"] };
         let expression = Self::at(chain, QUERY, &format!("checks.{name}.holds"), &check.holds, own)?;
         expression.require_call().map_err(|problem| expression.error(problem))?;
         Ok(expression)

@@ -216,7 +216,7 @@ impl Expressions {
                 .map(sidecar_version)
                 .collect::<Result<_, _>>()?,
             mempool: optional("mempool", &chain.mempool, &[])?,
-            voting_power: optional("votingPower", &chain.voting_power, &[])?,
+            voting_power: optional("votingPower", &chain.voting_power, &["peer"])?,
             send: optional("send", &chain.send, &["unique", "sequence", "account"])?,
             senders: optional("senders", &chain.senders, &[])?,
             join_values: chain

@@ -75,9 +75,7 @@ impl Node {
     pub(super) async fn lowest_height(&self, heights: Heights) -> Result<Option<u64>, ClientError> {
         let expression = self.chain.expressions.lowest_height.as_ref().filter(|_| heights.last_final > 0);
         let Some(expression) = expression else { return Ok(None) };
-        let convert =
-            |value: &Value| if value.is_none() { Ok(None) } else { values::number(value).map(Some) };
-        let (Some(lowest), _) = self.read(expression, With::default(), convert).await? else {
+        let (Some(lowest), _) = self.read(expression, With::default(), values::optional_number).await? else {
             return Ok(None);
         };
         // The node may have advanced since `heights` were read. After a snapshot, its first block may be the next one.

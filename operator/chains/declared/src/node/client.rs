@@ -178,7 +178,9 @@ impl Inner {
         }
         if let Some(power) = node.chain.expressions.voting_power.as_ref().filter(|_| heights.last_final > 0) {
             // Only some expectations need the power, so the rest of the status counts without it.
-            state.consensus.own_power = Some(match node.read(power, With::default(), values::number).await {
+            let own = [("peer", node.chain.variables.node(node.index))];
+            let with = With { own: &own, ..With::default() };
+            state.consensus.own_power = Some(match node.read(power, with, values::number).await {
                 Ok((power, _)) => Ok(power),
                 Err(error @ ClientError::Unreachable { .. }) => return Err(error),
                 Err(error) => Err(error.with_causes()),
@@ -206,6 +208,15 @@ impl ChainClient for Client {
 
     async fn answers(&self) -> bool {
         self.0.node.answers().await
+    }
+
+    async fn power_of(&self, peer: usize) -> Result<Option<u64>, ClientError> {
+        let node = &self.0.node;
+        let Some(power) = node.chain.expressions.voting_power.as_ref().filter(|it| it.uses("peer")) else {
+            return Ok(None);
+        };
+        let own = [("peer", node.chain.variables.node(peer))];
+        Ok(node.read(power, With { own: &own, ..With::default() }, values::optional_number).await?.0)
     }
 
     async fn blocks(&self, query: BlocksQuery) -> Result<BlockStream, ClientError> {

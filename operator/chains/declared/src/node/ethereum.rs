@@ -13,16 +13,24 @@ use crate::transfers::{self, ethereum::Wallet};
 const REFUSALS: [(RefusalKind, &[&str]); 9] = [
     (RefusalKind::Duplicate, &["already known", "known transaction"]),
     (RefusalKind::StaleNonce, &["nonce too low", "replacement transaction underpriced"]),
-    (RefusalKind::FutureNonce, &["nonce too high", "invalid nonce"]),
-    (RefusalKind::Funds, &["insufficient funds"]),
+    (RefusalKind::FutureNonce, &["nonce too high", "invalid nonce", "too distant", "nonce too far"]),
+    (RefusalKind::Funds, &["insufficient funds", "exceeds account balance"]),
     // With a reason after the colon, the price is below the node's minimum.
     (
         RefusalKind::Fee,
-        &["underpriced:", "below minimum", "intrinsic gas", "gas limit", "base fee", "configured cap"],
+        &[
+            "underpriced:",
+            "below minimum",
+            "minimum gas price",
+            "intrinsic gas",
+            "gas limit",
+            "base fee",
+            "configured cap",
+        ],
     ),
     // Without one, the transfer pays too little to displace another from a full pool.
     (RefusalKind::Full, &["underpriced", "txpool is full", "account limit exceeded"]),
-    (RefusalKind::WrongChain, &["chain id"]),
+    (RefusalKind::WrongChain, &["chain id", "wrong chainid"]),
     (RefusalKind::Signature, &["invalid sender"]),
     (RefusalKind::Malformed, &["type not supported", "does not exist/is not available"]),
 ];

@@ -33,12 +33,18 @@ const RECENT: Duration = Duration::from_millis(500);
 /// The interval at which the last final block is read again while a node makes no progress.
 const READ_AGAIN: Duration = Duration::from_millis(500);
 pub(super) const REMEMBERED: usize = 4_096;
+/// The largest number of older blocks that are remembered in addition.
+const SAMPLE: usize = 64;
 
 /// The state that outlives a stream, and therefore also a restart of the node.
 #[derive(Default)]
 pub(super) struct Memory {
     /// The newest final blocks that were read, by height.
     pub blocks: BTreeMap<u64, Fields>,
+    /// The oldest block that was read, and some that are spread evenly from there up to `blocks`.
+    pub sample: BTreeMap<u64, Fields>,
+    /// The distance between the heights of the sample is 2 to this power.
+    sparseness: u32,
     /// The time since which the node has reported a final height without returning a block at or below it.
     pub withholds_since: Option<Instant>,
     /// The longest retry time of any error since then. The time spent waiting for a state must not count
@@ -51,6 +57,32 @@ pub(super) struct Memory {
 }
 
 impl Memory {
+    fn remember(&mut self, height: u64, fields: Fields) {
+        self.blocks.insert(height, fields);
+        if self.blocks.len() <= REMEMBERED {
+            return;
+        }
+        let Some((height, fields)) = self.blocks.pop_first() else { return };
+        let oldest = self.sample.keys().next().map_or(height, |first| height.min(*first));
+        let is_sampled = |height: u64, sparseness| height == oldest || height.trailing_zeros() >= sparseness;
+        if is_sampled(height, self.sparseness) {
+            self.sample.insert(height, fields);
+        }
+        while self.sample.len() > SAMPLE {
+            self.sparseness += 1;
+            self.sample.retain(|height, _| is_sampled(*height, self.sparseness));
+        }
+    }
+
+    /// Forgets the blocks that the node has replaced. If it has replaced all of `blocks`, nothing shows how many
+    /// of the older ones it has kept.
+    fn forget_above(&mut self, kept_height: u64) {
+        self.blocks.retain(|height, _| *height <= kept_height);
+        if self.blocks.is_empty() {
+            self.sample.clear();
+        }
+    }
+
     fn note_poll(&mut self, last_final: u64, asked_at: Instant) {
         // A node's height may fall, for example after a restart.
         drop(self.polled_at.split_off(&last_final));
@@ -362,7 +394,7 @@ impl Follower {
         }
         if kept_height < height {
             let replacement = client.node.block(kept_height + 1, self.query).await?;
-            client.memory.lock().blocks.retain(|height, _| *height <= kept_height);
+            client.memory.lock().forget_above(kept_height);
             self.read.extend(kept);
             self.deliver(replacement);
             self.next = kept_height + 2;
@@ -378,11 +410,7 @@ impl Follower {
         // A stream without states only rereads known blocks, and must not overwrite the fields that the final
         // audit compares against.
         if self.query.state_roots || self.id_at(block.seen.height) != Some(block.seen.id) {
-            let blocks = &mut self.client.memory.lock().blocks;
-            blocks.insert(block.seen.height, Fields::of(&block));
-            if blocks.len() > REMEMBERED {
-                blocks.pop_first();
-            }
+            self.client.memory.lock().remember(block.seen.height, Fields::of(&block));
         }
         self.read.push_back(block.seen);
     }

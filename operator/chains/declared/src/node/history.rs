@@ -102,8 +102,11 @@ type Known = BTreeMap<u64, Fields>;
 /// See [`ChainClient::reread`](netsplit_chain_api::ChainClient::reread).
 pub(super) async fn reread(client: &Inner, up_to: u64, with_states: bool) -> Result<Reread, ClientError> {
     let node = &*client.node;
-    let mut unread: Known =
-        client.memory.lock().blocks.range(..=up_to).map(|(height, was)| (*height, was.clone())).collect();
+    let mut unread: Known = {
+        let memory = client.memory.lock();
+        let known = memory.sample.range(..=up_to).chain(memory.blocks.range(..=up_to));
+        known.map(|(height, was)| (*height, was.clone())).collect()
+    };
     let mut attempts = 0;
     loop {
         // The node may have pruned a block between its `lowestHeight` and the request, so that is always read last.
@@ -113,10 +116,10 @@ pub(super) async fn reread(client: &Inner, up_to: u64, with_states: bool) -> Res
         // A block that the node has claimed and not shown stays missing, even if the node's height falls below it.
         unread.retain(|height, _| kept.contains(height) || (attempts > 0 && height >= kept.start()));
         let is_lost = lowest.is_some();
-        if unread.is_empty() || attempts == if is_lost { ATTEMPTS } else { 1 } {
+        if unread.is_empty() || attempts == ATTEMPTS {
             let count = unread.len() as u64;
             let missing = unread.keys().next().map(|first| MissingBlocks { first: *first, count, is_lost });
-            if missing.is_some() && is_lost {
+            if missing.is_some() {
                 // A node that shows no block at all is not known to have lost any.
                 node.block(heights.last_final, BARE).await?;
             }
@@ -141,6 +144,7 @@ impl Node {
             let last = self.batched_heights().map_or(up_to, |heights| up_to.min(first + heights - 1));
             let later = known.split_off(&(last + 1));
             let piece = std::mem::replace(&mut known, later);
+            let last = piece.keys().next_back().copied().unwrap_or(last);
             // A node may refuse a whole batch because of one pruned block. The others are then read one by one.
             let mut batched = unless_pruned(self.batches(first, last).await)?.unwrap_or_default();
             let read = |(height, was): (u64, Fields)| {

@@ -91,12 +91,13 @@ impl Inspector for Nodes {
         }
     }
 
-    async fn evaluate_check(&self, name: &str, node: usize, height: u64) -> Answer {
+    async fn evaluate_check(&self, name: &str, node: usize, peer: usize, height: u64) -> Answer {
         let node = &self.0[node];
         let Some(expression) = node.chain.expressions.checks.get(name) else {
             return Answer::Unusable(format!("the Chain of {} has no check `{name}`", node.name()));
         };
-        node.answer(expression, With { own: &[("height", height.into())], ..With::default() }).await
+        let own = [("height", height.into()), ("peer", node.chain.variables.node(peer))];
+        node.answer(expression, With { own: &own, ..With::default() }).await
     }
 
     async fn scrape(&self, node: usize, port: Option<&str>) -> Result<String, ClientError> {

@@ -378,6 +378,10 @@ pub(crate) fn unique() -> Value {
 
 #[async_trait]
 impl Sender for Node {
+    fn node_name(&self) -> &str {
+        self.name()
+    }
+
     async fn until_prepared(&self) {
         loop {
             let prepared = *self.chain.prepared_height.lock();

@@ -12,7 +12,10 @@ use serde_json::{Value as Json, json};
 use super::{
     Client,
     blocks::BARE,
-    follower::tests::{SPEC, node_of},
+    follower::{
+        REMEMBERED,
+        tests::{SPEC, node_of},
+    },
 };
 use crate::Rpc;
 
@@ -139,7 +142,19 @@ async fn a_block_is_lost_only_if_it_stays_missing_and_is_not_pruned() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_audit_of_a_long_chain_reads_its_oldest_block_and_a_sample() {
+    const LONG: u64 = REMEMBERED as u64 + 1_000;
+    let (served, client) = start(true, Store { heights: vec![LONG], ..store(&[1], 0..0) });
+    assert_eq!(client.blocks(from(1)).await.unwrap().take(LONG as usize).count().await, LONG as usize);
+    for (missing, first) in [(1..2, 1), (500..600, 512)] {
+        served.lock().missing = missing;
+        assert_eq!(client.reread(LONG, false).await.unwrap().missing.map(|it| it.first), Some(first));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn without_the_field_missing_blocks_are_only_counted() {
+    assert_eq!(audit(false, Store { refusals: 9, ..store(&[], 4..7) }).await.0.unwrap(), None, "only busy");
     let missing = MissingBlocks { first: 1, count: 7, is_lost: false };
     assert_eq!(audit(false, store(&[], 1..8)).await.0.unwrap(), Some(missing));
 }

@@ -63,6 +63,11 @@ pub(crate) fn number(value: &Value) -> Result<u64, &'static str> {
     number.ok_or(if value.as_str().is_some() { "a whole number: add `| number`" } else { "a whole number" })
 }
 
+/// Works like [`number`] for an expression that may give `none`.
+pub(crate) fn optional_number(value: &Value) -> Result<Option<u64>, &'static str> {
+    if value.is_none() { Ok(None) } else { number(value).map(Some) }
+}
+
 pub(crate) fn text(value: &Value) -> Result<String, &'static str> {
     let text = match value.kind() {
         ValueKind::Bytes => hex::encode(value.as_bytes().unwrap_or_default()),

@@ -19,10 +19,6 @@ struct NoCommands;
 
 #[async_trait]
 impl CommandRunner for NoCommands {
-    fn describe(&self, _: &CeremonyCommand) -> String {
-        unreachable!()
-    }
-
     async fn run(&mut self, _: &CeremonyCommand, _: &Path) -> io::Result<()> {
         unreachable!()
     }

@@ -76,6 +76,11 @@ fn a_full_pool_is_not_blamed_on_the_load() {
         ("replacement transaction underpriced", RefusalKind::StaleNonce),
         ("Nonce too low", RefusalKind::StaleNonce),
         ("invalid sender: invalid chain id for signer", RefusalKind::WrongChain),
+        ("Wrong chainId", RefusalKind::WrongChain),
+        ("Upfront gas cost exceeds account balance", RefusalKind::Funds),
+        ("Gas price below configured minimum gas price", RefusalKind::Fee),
+        ("Transaction nonce is too distant from current sender nonce", RefusalKind::FutureNonce),
+        ("nonce too far in future", RefusalKind::FutureNonce),
         ("database is closed", RefusalKind::Other),
     ] {
         assert_eq!(refusal_kind(message), kind, "{message}");
