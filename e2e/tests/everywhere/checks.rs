@@ -10,9 +10,9 @@ pub type Case<'a> = [&'a str; 3];
 
 const CASES: [Case<'static>; 13] = [
     ["log: {never: panicked}", "Passed", "no such line on 3 nodes"],
-    // Each node logs this line when it starts, but only the start after the kill happens during the run.
-    ["log: {never: node starts, of: [validator]}", "Passed", "2 nodes"],
-    ["log: {never: node starts}", "Failed", "full-0 logged at"],
+    // The run creates the testnet, so the first start counts.
+    ["log: {never: node starts, of: [validator]}", "Failed", "logged at its first start"],
+    ["log: {never: node stops, of: [validator]}", "Passed", "2 nodes"],
     ["log: {seen: node starts, within: 1m, after: crash, of: [full]}", "Passed", "full-0 logged at"],
     ["metric: {series: process_resident_memory_bytes, atLeast: 1e6, when: always}", "Passed", "on 3 nodes"],
     [

@@ -140,15 +140,19 @@ impl Storing<'_> {
         self.assert_revealed("early-answer", "blocks", "durability: Failed");
     }
 
-    pub fn a_declared_loss_of_recent_blocks_passes_and_is_named(&self) {
-        let mut chain = self.chain("missing-sync");
-        chain["sendIsFinal"] = json!(false);
-        chain["losesRecentBlocks"] = json!(true);
-        chain["maxLostBlocks"] = json!(100_000);
-        self.up(&chain, &json!({ "disk": true }));
-        let expect = json!([{ "recover": { "within": "1m" } }]);
-        assert_verdict(&self.crash("powerOff", &expect), exit::PASSED, "that excuses the whole chain");
-        self.down();
+    pub fn a_declared_loss_passes_unless_it_is_the_whole_chain(&self) {
+        for (defect, code, words) in [
+            ("rare-sync", exit::PASSED, "`losesRecentBlocks` excuses"),
+            ("missing-sync", exit::INVALID, "leave one node running"),
+        ] {
+            let mut chain = self.chain(defect);
+            chain["sendIsFinal"] = json!(false);
+            chain["losesRecentBlocks"] = json!(true);
+            chain["maxLostBlocks"] = json!(100_000);
+            self.up(&chain, &json!({ "disk": true }));
+            assert_verdict(&self.crash("powerOff", &json!([{ "recover": { "within": "1m" } }])), code, words);
+            self.down();
+        }
     }
 
     pub fn a_node_may_exit_on_a_failing_disk_and_then_catches_up(&self) {

@@ -1,6 +1,7 @@
 # A mock node that stores each request for /add/ID as a block: storing_node.pl DEFECT
 # Only a power loss reveals these defects:
 #   missing-sync     never syncs its blocks
+#   rare-sync        syncs only its first block
 #   unsynced-rename  replaces its settings with a file that it has not synced
 #   early-answer     acknowledges a block before it has synced it
 my ($defect) = @ARGV;
@@ -62,6 +63,6 @@ while (accept(my $client, $server)) {
     answer($client, $blocks[-1]) if $defect eq 'early-answer';
     # An unsynced file becomes durable after 30 s, so that defect needs a recent one.
     save_settings() if @blocks == 1 or $defect eq 'unsynced-rename';
-    fsync($store) if $defect ne 'missing-sync';
+    fsync($store) if $defect eq 'rare-sync' ? @blocks == 1 : $defect ne 'missing-sync';
     answer($client, $blocks[-1]) if $defect ne 'early-answer';
 }

@@ -27,7 +27,7 @@ fn the_example_passes_and_leaves_nothing() {
     let [fault] = outcome.faults.as_slice() else { panic!("one fault: {:?}", outcome.faults) };
     assert!(fault.proven && fault.dropped > 0, "{fault:?}");
     assert_eq!(fault.links, 18, "3 nodes on each side, both ways");
-    assert_eq!(outcome.verdict.expectations.len(), 4, "{}", outcome.words());
+    assert_eq!(outcome.verdict.expectations.len(), 5, "{}", outcome.words());
     assert_eq!(outcome.nodes.len(), 6);
     lab.assert_nothing_left();
 }
@@ -140,7 +140,7 @@ fn an_interrupted_run_is_aborted_and_cleaned_up() {
     run.signal(Signal::SIGINT);
     let ended = run.wait(PATIENCE);
     assert_eq!(ended.code, Some(exit::INVALID), "{ended:#?}");
-    until("no testnet's directory is left", PATIENCE, || fs::read_dir(lab.state()).unwrap().count() == 0);
+    until("no testnet's directory is left", PATIENCE, || lab.files_of_testnets().is_empty());
     lab.assert_nothing_left();
 }
 

@@ -5,7 +5,10 @@ use std::{
     fmt,
 };
 
-use netsplit_spec::{Load, PodFields, Role, Testnet, Topology};
+use netsplit_spec::{
+    Load, PodFields, Role, Testnet, Topology,
+    secrets::{MASK, Secrets},
+};
 use serde_json::Value;
 
 /// What a change of a field requires, from the least to the most disruptive.
@@ -63,14 +66,19 @@ pub fn between(current: &Testnet, wanted: &Testnet) -> Vec<Difference> {
         is_of_chain(field)
             && field.split('.').nth(1).is_some_and(|group| order(current, wanted).contains(&group))
     };
+    let secrets = [current, wanted].map(Secrets::of);
+    let shown = |field: &str, value: &Value| {
+        let is_secret = value.is_string() && secrets.iter().any(|secrets| is_secret(field, secrets));
+        if is_secret { MASK.to_owned() } else { text(field, value) }
+    };
     let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
     let mut differences: Vec<Difference> = names
         .into_iter()
         .filter(|field| old.get(*field) != new.get(*field))
         .map(|field| Difference {
             field: field.clone(),
-            current: old.get(field).map(|value| text(field, value)),
-            wanted: new.get(field).map(|value| text(field, value)),
+            current: old.get(field).map(|value| shown(field, value)),
+            wanted: new.get(field).map(|value| shown(field, value)),
             takes: if replaces_chain(field) { Takes::Genesis } else { takes(field, validates) },
         })
         .collect();
@@ -106,8 +114,10 @@ fn takes(field: &str, validates: impl Fn(&str) -> bool) -> Takes {
     match (first, second, third) {
         // There are no pods on a single machine.
         _ if PodFields::names().contains(&of_pods) => Takes::Nothing,
-        // `faults` and `storage` have no effect on running nodes here.
-        ("links" | "faults" | "storage", ..) | ("load", "transfersPerSecond", _) => Takes::Nothing,
+        // `faults`, `storage` and `secrets` have no effect on running nodes here.
+        ("links" | "faults" | "storage" | "secrets", ..) | ("load", "transfersPerSecond", _) => {
+            Takes::Nothing
+        }
         (
             "topology" | "discovery" | "dandelion" | "retention" | "snapshotLag" | "files" | "ipFamily"
             | "folder" | "loadScript" | "background" | "interpose",
@@ -172,6 +182,15 @@ fn fields(testnet: &Testnet) -> BTreeMap<String, Value> {
 
 fn is_of_chain(field: &str) -> bool {
     matches!(field.split('.').collect::<Vec<_>>()[..], ["chain", ..] | ["nodes", _, "chain", ..])
+}
+
+fn is_secret(field: &str, secrets: &Secrets) -> bool {
+    match field.split('.').collect::<Vec<_>>()[..] {
+        ["nodes", _, "env", name] => secrets.has_variable(name),
+        ["nodes", _, "files", ref path @ .., _] => secrets.is_in_file(&path.join(".")),
+        [.., "chain", "parameters", name] => secrets.has_parameter(name),
+        _ => false,
+    }
 }
 
 fn collect(path: String, value: Value, fields: &mut BTreeMap<String, Value>) {
@@ -254,6 +273,23 @@ mod tests {
     }
 
     #[test]
+    fn a_difference_shows_no_secret() {
+        let with = |value: &str, more: &str| {
+            format!(
+                "{more} blockTime: 1s, nodes: [{{name: v, env: {{URL: {value}}}, \
+                 files: {{a.pem: {{text: {value}, secret: true}}}}}}]"
+            )
+        };
+        let expected = [
+            ("nodes.v.env.URL (<secret> -> <secret>)", Takes::Restart),
+            ("nodes.v.files.a.pem.text (<secret> -> <secret>)", Takes::Restart),
+            ("secrets (none -> URL)", Takes::Nothing),
+        ];
+        let found = changes(&with("old", ""), &with("new", "secrets: [URL],"));
+        assert_eq!(found, expected.map(|(text, takes)| (text.to_owned(), takes)));
+    }
+
+    #[test]
     fn interposing_takes_a_restart() {
         let interposed = format!("interpose: {{disk: true, renames: journal}}, {PLAIN}");
         one(PLAIN, &interposed, "interpose.disk (none -> true)", Takes::Restart);
@@ -322,6 +358,8 @@ mod tests {
             "it.value".clone_into(&mut chain.block.id);
             chain.block.batch = None;
             chain.lowest_height = None;
+            chain.grace_period = None;
+            chain.parameters.clear();
             chain.background.clear();
         });
         let edited = etcd(|chain| chain.version = None);

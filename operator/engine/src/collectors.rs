@@ -97,7 +97,7 @@ pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<B
         Box::<EarlierBlocks>::default(),
         Box::new(OtherFaults),
         Box::new(HonestPeers),
-        Box::new(crate::validators::Validators),
+        Box::<crate::validators::Validators>::default(),
         Box::new(Attacks::default()),
         Box::new(LiveSelectors::new(session, valid)),
         Box::new(Tree::default()),
@@ -172,8 +172,8 @@ struct UnusableAnswers;
 
 impl Collector for UnusableAnswers {
     fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
-        // An experiment without expectations only applies faults, and says nothing about the chain.
-        if snapshot.valid.expect.is_empty() || observed.spoiled.is_some() {
+        // A manual fault says nothing about the chain.
+        if snapshot.valid.is_manual || observed.spoiled.is_some() {
             return;
         }
         let counts = |(node, view): &(usize, &NodeView)| {

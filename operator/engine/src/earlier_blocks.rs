@@ -55,7 +55,7 @@ impl EarlierBlocks {
         let is_first = self.top.is_none();
         // One node's lost blocks must not be compared with their replacements on another node.
         self.is_done |= !is_first && loses_recent_blocks && may_have_crashed(snapshot);
-        if self.is_done || plan.declaration.is_none() || snapshot.valid.expect.is_empty() {
+        if self.is_done || plan.declaration.is_none() || snapshot.valid.is_manual {
             return None;
         }
         let honest: Vec<usize> =

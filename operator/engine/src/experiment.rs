@@ -70,8 +70,8 @@ pub async fn run(
     mut journal: impl Journal,
     events: mpsc::Sender<Progress>,
 ) -> Result<()> {
-    // Only one experiment with expectations runs at a time, alongside any number of manual faults.
-    let is_alone = !valid.expect.is_empty();
+    // Only one experiment runs at a time, alongside any number of manual faults.
+    let is_alone = !valid.is_manual;
     let _turn = if is_alone { take_turn(&session, &events).await } else { None };
     if events.is_closed() {
         return Ok(());
@@ -83,6 +83,7 @@ pub async fn run(
         // Several experiments may have been applied together with the testnet.
         valid.begins_with_testnet &= session.begin_run();
     }
+    valid.neighbours = session.plan.fixed_neighbours();
     let is_resumed = left.is_some();
     let state = if let Some(state) = left {
         experiment::resume(state)
@@ -143,7 +144,9 @@ impl<'a> Sources<'a> {
         runner: &mut ActionRunner,
     ) -> (Snapshot<'a>, Observed, Vec<Aim>) {
         let snapshot = Snapshot::take(self.session, self.valid).await;
+        self.session.strand_transfers(state, &snapshot.views).await;
         let mut observed = self.session.observe(&mut self.watch, &snapshot.views, &self.valid.name).await;
+        observed.stranded = snapshot.load.as_ref().map_or_default(|load| load.stranded.clone());
         journal.add_to(&mut observed);
         runner.add_to(&mut observed);
         let mut aims = Vec::new();
@@ -248,7 +251,7 @@ async fn drive(
         }
         let stored = next == state || journal.save(&next, acts).await?;
         state = next;
-        if !valid.expect.is_empty() {
+        if !valid.is_manual {
             session.update_run(|run| run.follow(&state));
         }
         for action in actions {

@@ -112,7 +112,7 @@ pub(crate) struct LateNodes;
 
 impl Collector for LateNodes {
     fn collect(&mut self, snapshot: &Snapshot<'_>, _: &mut State, observed: &mut Observed) {
-        if let Some(why) = snapshot.session.late_for_genesis().filter(|_| !snapshot.valid.expect.is_empty()) {
+        if let Some(why) = snapshot.session.late_for_genesis().filter(|_| !snapshot.valid.is_manual) {
             observed.spoiled.get_or_insert(Problem::new(Reason::LateForGenesis, why));
         }
     }

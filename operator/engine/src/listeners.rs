@@ -69,7 +69,7 @@ pub(crate) struct Listeners {
 impl Collector for Listeners {
     fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
         let seen = &mut observed.listeners;
-        let is_about_chain = !snapshot.valid.expect.is_empty();
+        let is_about_chain = !snapshot.valid.is_manual;
         for (node, evidence) in snapshot.session.plan.nodes.iter().zip(&snapshot.interposed) {
             seen.nodes.push(evidence.as_ref().map(|evidence| ListenerObserved {
                 instance: evidence.instance,

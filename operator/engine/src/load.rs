@@ -4,8 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result};
 use netsplit_chain_api::{LoadConfig, LoadGenerator, LoadReport, LoadSource, load::Finals};
-use netsplit_observe::Observer;
-use netsplit_plan::experiment::Accepted;
+use netsplit_observe::{NodeView, Observer};
+use netsplit_plan::experiment::{Accepted, State};
+use netsplit_spec::NodeFault;
 use parking_lot::Mutex as SyncMutex;
 use tokio::sync::{Mutex, mpsc, watch};
 
@@ -29,6 +30,23 @@ impl Session {
         let Some(height) = self.observer().and_then(Observer::take_lost_height) else { return Ok(()) };
         self.load.finals.forget_from(height);
         self.load.restart_background().await
+    }
+
+    /// Tells the load which nodes a fault has ended, and so may have lost the transactions that they had accepted.
+    pub(crate) async fn strand_transfers(&self, state: &State, views: &[NodeView]) {
+        let Some(max_age_ms) = state.max_stranded_ms() else { return };
+        let is_silent = |node: &&String| views.iter().any(|view| view.name == **node && !view.following);
+        let mut nodes = Vec::new();
+        for fault in self.faults.watch().borrow().iter().filter(|fault| fault.healed_at_ms.is_none()) {
+            let Some(effect) = fault.effect.process() else { continue };
+            // A node may keep running without its disk, or without one of its processes.
+            let has_ended =
+                |node: &&String| effect.what != NodeFault::Pause && (!effect.is_partial() || is_silent(node));
+            nodes.extend(effect.nodes.iter().filter(has_ended).cloned());
+        }
+        if let Some(load) = self.load.background.lock().await.as_ref().filter(|_| !nodes.is_empty()) {
+            load.generator.strand(&nodes, Duration::from_millis(max_age_ms));
+        }
     }
 }
 

@@ -78,7 +78,7 @@ pub(crate) struct UnderLoadScript;
 
 impl Collector for UnderLoadScript {
     fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
-        if snapshot.valid.expect.is_empty() || snapshot.session.spec.load_script.is_none() {
+        if snapshot.valid.is_manual || snapshot.session.spec.load_script.is_none() {
             return;
         }
         let script = snapshot.session.load_script();

@@ -52,9 +52,8 @@ pub(crate) struct PeakMemory {
 
 impl Collector for PeakMemory {
     fn collect(&mut self, snapshot: &Snapshot<'_>, _: &mut State, _: &mut Observed) {
-        // Any number of experiments without expectations may be running, and `compare` does not use their
-        // figures.
-        if !snapshot.valid.expect.is_empty() {
+        // Any number of manual faults may be running, and `compare` does not use their figures.
+        if !snapshot.valid.is_manual {
             self.measuring.get_or_insert_with(|| start(Arc::clone(snapshot.session)));
         }
     }

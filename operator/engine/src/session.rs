@@ -457,7 +457,7 @@ impl Session {
                     .suspension
                     .is_some_and(|fault| fault.is_down() || (fault == ProcessFault::MayExit && has_ended));
             }
-            seen.loss_bound = self.plan.declaration_of(planned).and_then(|chain| chain.loss_bound());
+            seen.loss_bound = self.plan.declaration_of(planned).and_then(|chain| chain.max_lost_blocks);
             seen.must_skip_blocks =
                 self.extras.joining.as_ref().is_some_and(|it| it.skips_blocks(planned.index));
             seen.crash_in_shutdown = crashes.remove(&seen.name);

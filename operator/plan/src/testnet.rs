@@ -140,6 +140,14 @@ impl TestnetPlan {
         latencies.flatten().max().unwrap_or_default() + base.links.jitter.unwrap_or_default()
     }
 
+    /// Returns the neighbours of each node, or nothing if every node can connect to every other.
+    pub fn fixed_neighbours(&self) -> Vec<Vec<NodeIndex>> {
+        if self.discovery.is_some() || self.topology == Topology::Mesh {
+            return Vec::new();
+        }
+        self.nodes.iter().map(|node| node.peers.clone()).collect()
+    }
+
     /// Returns the number of sessions that a node should have. With discovery, this is a minimum.
     pub fn wanted_peers(&self, node: NodeIndex) -> usize {
         match &self.discovery {
@@ -210,6 +218,7 @@ impl TestnetPlan {
 /// Returns the plan of a testnet, which [`netsplit_spec::parse`] or [`netsplit_spec::validate_testnet`] must
 /// have accepted.
 pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
+    let testnet = &*testnet.with_current_rules();
     let others: Vec<_> = testnet.group_declarations.iter().map(|chain| testnet.completed(chain)).collect();
     let members = testnet.nodes.iter().flat_map(|group| {
         let shared = (

@@ -21,8 +21,8 @@ use crate::software::{Upgrade, is_relative};
 use crate::trigger::{Halt, LogTrigger, Milestone};
 use crate::units::{self, Offset, Share};
 
-/// A list of timed faults, and of expectations that the chain must meet. Without `expect`, an experiment only
-/// injects its faults.
+/// A list of timed faults, and of expectations that the chain must meet. A crash, a fork or lost final blocks
+/// fail the run even without `expect`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 #[field(schema = rules::experiment())]
@@ -91,13 +91,10 @@ impl Experiment {
     pub const DEFAULT_SETTLE: Duration = Duration::from_secs(2);
 
     /// Returns the length of the baseline. The default is 5 s, or the time until the first fault or script if
-    /// that is shorter. It is zero without expectations, and if a step waits for an event that may come at once.
+    /// that is shorter. It is zero if a step waits for an event that may come at once.
     pub fn baseline(&self) -> Duration {
         if let Some(given) = self.baseline {
             return given;
-        }
-        if self.expect.is_empty() {
-            return Duration::ZERO;
         }
         let faults = self.faults.iter().filter(|fault| fault.after.is_none()).map(|fault| fault.at);
         let scripts = self.expect.iter().filter_map(|one| match one {
@@ -122,14 +119,9 @@ impl Experiment {
         has_script || self.upgrades().filter_map(|(_, to)| to.program.as_deref()).any(is_relative)
     }
 
-    /// Returns the settle time. The default is 2 s, or zero if the experiment has neither expectations nor
-    /// upgrades. An upgrade needs this time, so that an exit of the new version is noticed.
+    /// Returns the settle time. The default is 2 s.
     pub fn settle(&self) -> Duration {
-        match self.settle {
-            Some(given) => given,
-            None if self.expect.is_empty() && self.upgrades().next().is_none() => Duration::ZERO,
-            None => Self::DEFAULT_SETTLE,
-        }
+        self.settle.unwrap_or(Self::DEFAULT_SETTLE)
     }
 }
 

@@ -50,6 +50,11 @@ pub trait ChainClient: Send + Sync {
         !matches!(self.status().await, Err(ClientError::Unreachable { .. }))
     }
 
+    /// Returns the voting power of the node with this index, if this node can report that of others.
+    async fn power_of(&self, _peer: usize) -> Result<Option<u64>, ClientError> {
+        Ok(None)
+    }
+
     /// Streams the final blocks. Reconnecting is up to the caller, which knows the last height that it
     /// received.
     async fn blocks(&self, query: BlocksQuery) -> Result<BlockStream, ClientError>;

@@ -15,8 +15,8 @@ pub trait Inspector: Send + Sync {
     /// Evaluates an expression on each of these nodes concurrently.
     async fn evaluate(&self, expression: &str, nodes: &[usize]) -> Vec<Answer>;
 
-    /// Evaluates one of the `checks` of a node's Chain. `height` is the block to check, if it has `eachBlock`.
-    async fn evaluate_check(&self, name: &str, node: usize, height: u64) -> Answer;
+    /// Evaluates one of the `checks` of a node's Chain, with the variables `peer` and `height`.
+    async fn evaluate_check(&self, name: &str, node: usize, peer: usize, height: u64) -> Answer;
 
     /// Returns the node's own metrics, in the Prometheus text format. `port` chooses a named port.
     async fn scrape(&self, node: usize, port: Option<&str>) -> Result<String, ClientError>;

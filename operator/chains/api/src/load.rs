@@ -46,6 +46,7 @@ pub use submit::{Refusal, RefusalKind, Submission, Submitter};
 pub use trial::{TrialError, finish_trial, trial};
 pub use wallet::{SignedTransfer, Wallet, account_count};
 
+use self::tracker::Tracker;
 use crate::client::ChainClient;
 
 /// The source of a load's transactions, and the nodes that receive them.
@@ -154,11 +155,17 @@ pub enum LoadError {
 
 /// A running load. Dropping it stops the load immediately, whereas [`finish`](Self::finish) waits for the
 /// transfers in flight.
-#[derive(Debug)]
 pub struct LoadGenerator {
     stop: watch::Sender<bool>,
     live: watch::Receiver<LoadReport>,
     conductor: JoinHandle<LoadReport>,
+    tracker: Arc<Tracker>,
+}
+
+impl std::fmt::Debug for LoadGenerator {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("LoadGenerator").finish_non_exhaustive()
+    }
 }
 
 impl LoadGenerator {
@@ -185,8 +192,15 @@ impl LoadGenerator {
         let (stop, stopped) = watch::channel(false);
         let nothing = LoadReport { signatures_checked: source.is_checked(), ..LoadReport::default() };
         let (publish, live) = watch::channel(nothing);
-        let conductor = tokio::spawn(conductor::run(config, source, finals, stopped, publish));
-        Ok(Self { stop, live, conductor })
+        let tracker = Arc::new(Tracker::new(&source, finals));
+        let conductor = tokio::spawn(conductor::run(config, source, Arc::clone(&tracker), stopped, publish));
+        Ok(Self { stop, live, conductor, tracker })
+    }
+
+    /// Records that a fault has ended these nodes. The pending transactions that they have created within `max_age`
+    /// count as [stranded](LoadReport::stranded) unless they become final.
+    pub fn strand(&self, nodes: &[String], max_age: Duration) {
+        self.tracker.strand(nodes, max_age);
     }
 
     /// Returns the report so far, which is updated four times per second.

@@ -3,7 +3,7 @@
 use std::{
     collections::VecDeque,
     fs::File,
-    io::{self, BufRead as _, BufReader, ErrorKind, Seek as _},
+    io::{self, BufRead as _, BufReader, ErrorKind, Seek as _, SeekFrom},
     path::Path,
     time::Duration,
 };
@@ -19,6 +19,8 @@ use crate::targets::{LogEntry, Logged, Updates};
 
 /// How often a followed log is polled. The file is local, so polling is cheap.
 const POLL: Duration = Duration::from_millis(200);
+/// How much of a log's end is searched first for its last lines.
+const FIRST_WINDOW: u64 = 64 << 10;
 
 pub fn logged(dir: &TestnetDir) -> Result<Logged> {
     let entries = match std::fs::read_dir(dir.nodes()) {
@@ -67,16 +69,39 @@ impl Log {
             is_up_to_date: false,
         };
         if let Some(count) = lines {
-            while let Some(line) = log.line().context("cannot read the log")? {
-                log.tail.push_back(line);
-                if log.tail.len() > count {
-                    log.tail.pop_front();
-                }
-            }
+            log.read_last(count).context("cannot read the log")?;
             log.tail.push_back(LogEntry::UpToDate);
             log.is_up_to_date = true;
         }
         Ok(log)
+    }
+
+    /// Reads ever more of the log's end until that has enough lines, so the work does not depend on the log's size.
+    fn read_last(&mut self, count: usize) -> io::Result<()> {
+        let before = self.before.take().map(BufReader::into_inner);
+        let length = |file: &File| file.metadata().map(|found| found.len());
+        let before_length = before.as_ref().map_or(Ok(0), length)?;
+        let mut window = FIRST_WINDOW;
+        loop {
+            let from = (before_length + length(self.file.get_ref())?).saturating_sub(window);
+            self.file.seek(SeekFrom::Start(from.saturating_sub(before_length)))?;
+            self.before = before.as_ref().map(File::try_clone).transpose()?.map(BufReader::new);
+            if let Some(before) = &mut self.before {
+                before.seek(SeekFrom::Start(from))?;
+            }
+            (self.tail, self.at) = (VecDeque::new(), Timestamp::MIN);
+            let mut read = 0;
+            while let Some(line) = self.line()? {
+                read += 1;
+                self.tail.push_back(line);
+                self.tail.drain(..self.tail.len().saturating_sub(count));
+            }
+            // The first line of a window may be only the end of one.
+            if from == 0 || read > count {
+                return Ok(());
+            }
+            window *= 4;
+        }
     }
 
     async fn next(&mut self) -> io::Result<LogEntry> {
@@ -123,4 +148,35 @@ fn time(line: &str) -> Option<Timestamp> {
     let Some((_level, rest)) = word.split_once('[') else { return word.parse().ok() };
     let local: DateTime = rest.strip_suffix(']')?.replace('|', "T").parse().ok()?;
     Offset::UTC.to_timestamp(local).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use super::*;
+
+    #[test]
+    fn the_last_lines_are_whole_wherever_they_begin() {
+        let lines: Vec<String> = (0..300).map(|n| format!("{n} {}", "x".repeat(999))).collect();
+        let file = |lines: &[String]| {
+            let mut file = tempfile::tempfile().unwrap();
+            writeln!(file, "{}", lines.join("\n")).unwrap();
+            BufReader::new(file)
+        };
+        for count in [0, 1, 65, 66, 100, 101, 299, 300, 400] {
+            let (before, file) = (Some(file(&lines[..200])), file(&lines[200..]));
+            let mut log =
+                Log { tail: VecDeque::new(), before, file, at: Timestamp::MIN, is_up_to_date: false };
+            log.read_last(count).unwrap();
+            let text = |entry| if let LogEntry::Line { text, .. } = entry { text } else { unreachable!() };
+            assert!(
+                log.tail
+                    .into_iter()
+                    .map(text)
+                    .eq(lines.iter().skip(300_usize.saturating_sub(count)).cloned()),
+                "{count}"
+            );
+        }
+    }
 }

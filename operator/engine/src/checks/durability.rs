@@ -32,6 +32,8 @@ pub(super) async fn recount(session: &Session, finals: &Keeping) -> Recount {
     let excused = kept.forgotten;
     let Some(wanted) = Wanted::of(&kept) else { return Recount { excused, ..Recount::default() } };
     drop(kept);
+    let mut chains = session.plan.nodes.iter().filter_map(|node| session.plan.declaration_of(node));
+    let wanted = Wanted { may_repeat: chains.any(|chain| chain.replay_protection == Some(false)), ..wanted };
     let network = network(&session.backend);
     let serving = || session.plan.nodes.iter().filter(|node| node.serves_honestly());
     let all: Vec<_> = serving().map(|node| Arc::clone(&session.clients[node.index])).collect();
@@ -61,6 +63,8 @@ struct Wanted {
     transactions: Vec<Transaction>,
     lowest: u64,
     highest: u64,
+    /// Whether the chain has no replay protection.
+    may_repeat: bool,
 }
 
 impl Wanted {
@@ -79,7 +83,7 @@ impl Wanted {
         let highest = finals.iter().map(|one| one.height).max().unwrap_or(0);
         transactions.sort_unstable();
         transactions.dedup_by_key(|one| one.id);
-        Some(Self { transactions, lowest, highest })
+        Some(Self { transactions, lowest, highest, may_repeat: false })
     }
 
     /// Searches one node's blocks. Any of `all` nodes may have acknowledged a transaction, so that counts as
@@ -104,6 +108,9 @@ impl Wanted {
         }
         if let Some(missing) = reader.wrong(|count| count == 0) {
             return Ok(Found::Missing(missing));
+        }
+        if self.may_repeat {
+            return Ok(if reader.whole_from == 0 { Found::Each } else { Found::Pruned });
         }
         // After a crash, a Cosmos chain may include a transaction too early, so that it fails. The load then sends it
         // again. The results of a block are large, so they are read only for transactions with several copies.
@@ -311,7 +318,8 @@ mod tests {
                 is_only_acknowledged: false,
                 height,
             });
-            let wanted = Wanted { transactions: transactions.into(), lowest: 3, highest: 9 };
+            let wanted =
+                Wanted { transactions: transactions.into(), lowest: 3, highest: 9, may_repeat: false };
             assert_eq!(wanted.search(&node, &[], Instant::now()).await, Ok(found));
         }
     }
@@ -322,7 +330,18 @@ mod tests {
         let repeated = Found::Repeated(Wrong { count: 1, id: "0c".repeat(32), height: Some(12) });
         for (id, found) in [(10, Found::EachOnce), (11, Found::EachOnce), (12, repeated)] {
             let only = Transaction { id: Id([id; 32]), is_only_acknowledged: false, height: id.into() };
-            let wanted = Wanted { transactions: vec![only], lowest: 8, highest: 16 };
+            let wanted = Wanted { transactions: vec![only], lowest: 8, highest: 16, may_repeat: false };
+            assert_eq!(wanted.search(&node, &[], Instant::now()).await, Ok(found));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_chain_without_replay_protection_may_repeat_a_transaction_but_not_lose_one() {
+        let node = Node { started: Instant::now(), height: |_| Some(16), lowest: 8 };
+        let lost = Found::Missing(Wrong { count: 1, id: "63".repeat(32), height: Some(12) });
+        for (id, found) in [(12, Found::Each), (99, lost)] {
+            let only = Transaction { id: Id([id; 32]), is_only_acknowledged: false, height: 12 };
+            let wanted = Wanted { transactions: vec![only], lowest: 8, highest: 16, may_repeat: true };
             assert_eq!(wanted.search(&node, &[], Instant::now()).await, Ok(found));
         }
     }

@@ -29,6 +29,13 @@ const MAX_LINE: usize = 1 << 20;
 /// How long the baseline waits for the logs.
 const OPEN_LIMIT: Duration = Duration::from_secs(15);
 
+/// How much of a log from before the run is read, to find notices and to recognize lines that are printed again.
+const BEGINNING_BYTES: u32 = 256 << 10;
+/// The same limit if these lines are also searched.
+const FIRST_START_BYTES: u32 = 16 << 20;
+
+const START_UNREAD: &str =
+    "the log of its first start was rotated, is longer than 16 MiB, or is that of an earlier container";
 const RESTARTED: &str = "its container was restarted";
 const MUTE: &str = "it has never written to its standard output or error, where netsplit reads its log";
 
@@ -58,6 +65,8 @@ struct Scan {
     patterns: Vec<Pattern>,
     unfinished: Vec<u8>,
     is_open: bool,
+    /// Whether some of the lines from before the run were not read.
+    lacks_beginning: bool,
     /// Whether the node has logged anything, before or during the run.
     has_logged: bool,
     has_own_line: bool,
@@ -91,9 +100,19 @@ enum Reader {
     Resume(usize),
 }
 
+impl Reader {
+    fn forbids_lines(self, valid: &ValidExperiment) -> bool {
+        super::of(valid).any(|(index, check)| {
+            self == Self::Check(index) && matches!(check, ValidCheck::Log(wanted) if wanted.seen.is_none())
+        })
+    }
+}
+
 struct Pattern {
     reader: Reader,
     regex: Regex,
+    /// Whether the lines from before the run count, because they are forbidden and the run has created the testnet.
+    covers_first_start: bool,
     /// The only processes whose lines count, if the line has to come from a new version.
     processes: Option<HashSet<String>>,
     /// The processes that have logged a matching line.
@@ -116,6 +135,7 @@ impl Logs {
         let mut nodes: BTreeMap<NodeIndex, Arc<Log>> = BTreeMap::new();
         let mut add = |reader: Reader, pattern: &str, of: &[NodeIndex], after: Option<usize>| {
             let can_date_lines = after.is_none() && matches!(reader, Reader::Check(_));
+            let covers_first_start = valid.begins_with_testnet && reader.forbids_lines(valid);
             let regex = Regex::new(pattern).context("a `log` pattern is not a valid regular expression")?;
             for node in of {
                 let processes = match after.map(|fault| &valid.faults[fault].kind) {
@@ -124,7 +144,12 @@ impl Logs {
                     }
                     _ => None,
                 };
-                let pattern = Pattern { processes, can_date_lines, ..Pattern::new(reader, regex.clone()) };
+                let pattern = Pattern {
+                    covers_first_start,
+                    processes,
+                    can_date_lines,
+                    ..Pattern::new(reader, regex.clone())
+                };
                 nodes.entry(*node).or_default().0.lock().patterns.push(pattern);
             }
             anyhow::Ok(())
@@ -205,8 +230,7 @@ impl Logs {
             let is_mute = is_whole && scan.is_mute();
             // A halt only needs the lines up to the first exit.
             let has_gap = scan.restarted_at_ms.is_some() && matches!(reader, Reader::Check(_));
-            let doubt =
-                has_gap.then_some(RESTARTED).or(is_mute.then_some(MUTE)).or(pattern.doubt(scan.replay));
+            let doubt = has_gap.then_some(RESTARTED).or(is_mute.then_some(MUTE)).or(pattern.doubt(&scan));
             Some(LogRead {
                 node: *node,
                 first: pattern.first.clone(),
@@ -222,15 +246,30 @@ impl Logs {
 }
 
 impl LogSink for Log {
+    fn beginning_bytes(&self) -> u32 {
+        if self.0.lock().covers_first_start() { FIRST_START_BYTES } else { BEGINNING_BYTES }
+    }
+
     fn opened(&self, beginning: Option<&[u8]>, is_partial: bool) {
         let mut scan = self.0.lock();
         scan.is_open = true;
         scan.has_logged = beginning.is_some();
         // The node's own lines may be in the part that is not read.
         scan.has_own_line = is_partial;
-        for (_, line) in scan.take_lines(&plain(beginning.unwrap_or_default())) {
+        scan.lacks_beginning = is_partial;
+        let mut beginning = beginning.unwrap_or_default();
+        // A forbidden line may be only half written yet.
+        if scan.covers_first_start() && !is_partial {
+            let end = beginning.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1);
+            scan.unfinished = beginning[end..].to_vec();
+            beginning = &beginning[..end];
+        }
+        for (_, line) in scan.take_lines(&plain(beginning.strip_suffix(b"\n").unwrap_or(beginning))) {
             for pattern in scan.patterns.iter_mut().filter(|pattern| pattern.regex.is_match(line)) {
                 pattern.remember(line);
+                if pattern.covers_first_start && !beginning.is_empty() {
+                    pattern.first.get_or_insert_with(|| LogLine { at_ms: 0, text: shown(line.as_bytes()) });
+                }
             }
         }
         // What an earlier restart has printed is already in the log.
@@ -280,6 +319,10 @@ impl LogSink for Log {
 }
 
 impl Scan {
+    fn covers_first_start(&self) -> bool {
+        self.patterns.iter().any(|pattern| pattern.covers_first_start)
+    }
+
     /// Records that the node has logged lines which this run has not read.
     fn note_unread_lines(&mut self) {
         for pattern in &mut self.patterns {
@@ -346,6 +389,7 @@ impl Pattern {
         Self {
             reader,
             regex,
+            covers_first_start: false,
             processes: None,
             matched_by: HashSet::new(),
             first: None,
@@ -384,9 +428,13 @@ impl Pattern {
         }
     }
 
-    /// Returns why `tail` keeps the absence of a matching line from proving anything, if it does.
-    fn doubt(&self, replay: Replay) -> Option<&'static str> {
-        self.has_doubtful_line.then_some(REPEATED).or((replay == Replay::Announced).then_some(SKIPPED))
+    /// Returns why the absence of a line that matches this pattern proves nothing, if that is so.
+    fn doubt(&self, scan: &Scan) -> Option<&'static str> {
+        let of_tail = self
+            .has_doubtful_line
+            .then_some(REPEATED)
+            .or((scan.replay == Replay::Announced).then_some(SKIPPED));
+        of_tail.or((self.covers_first_start && scan.lacks_beginning).then_some(START_UNREAD))
     }
 
     /// Remembers a line, and returns whether it was unknown.

@@ -17,14 +17,16 @@ use crate::{
 pub(super) fn request(fault: &Fault) -> Option<Upgrade> {
     let to = fault.effect.upgrade()?.clone();
     let id = netsplit_spec::seed_of(&format!("{} {to:?}", fault.id)).max(1);
-    Some(Upgrade {
+    let secrets: Vec<String> = to.env.keys().filter(|name| to.is_secret(name)).cloned().collect();
+    let upgrade = Upgrade {
         id,
         process: fault.effect.single_process().map(str::to_owned),
         program: to.program,
         image: to.image,
         args: to.args,
         environment: to.env.into_iter().collect(),
-    })
+    };
+    Some(upgrade.with_secrets(&secrets))
 }
 
 /// Records what the nodes run before their upgrade. If one has exited by itself, the upgrade ends as violated

@@ -18,8 +18,11 @@ pub(super) fn text(limits: &LatencyLimits) -> String {
 /// Returns whether the run has waited long enough. A pending transfer is a miss once it is older than every
 /// limit.
 pub(super) fn can_end(record: &Record<'_>, limits: &LatencyLimits) -> bool {
-    let largest = limits.given().map(|(_, _, limit)| limit).max().unwrap_or_default();
-    record.load.is_settled(largest.as_millis() as u64)
+    record.load.is_settled(largest_ms(limits))
+}
+
+pub(super) fn largest_ms(limits: &LatencyLimits) -> u64 {
+    limits.given().map(|(_, _, limit)| limit.as_millis() as u64).max().unwrap_or_default()
 }
 
 /// Returns the delay of the quantile that has missed its limit by the most. The delay is still going on if
@@ -67,7 +70,7 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
     };
     let missed =
         |reason, detail| Some(Ruling::late(record, delay(record, &window, limits), miss(reason, detail)));
-    if window.measured() == 0 && window.offered <= window.refused_under_faults {
+    if window.measured() == 0 && window.offered <= window.refused_under_faults + window.stranded() {
         return Some(Ruling::invalid(
             Reason::LoadNotSent,
             window.with_unmeasured("netsplit could send no transfer".to_owned()),
@@ -130,12 +133,18 @@ fn doubt_about_load(record: &Record<'_>, window: &Window, limits: &LatencyLimits
             "most transfers failed, so the rest prove too little: check their gas and funds".to_owned(),
         );
     }
+    if window.stranded() > window.measured() {
+        return Some("the faults took most transfers with them, so the rest prove too little".to_owned());
+    }
     limits.given().find_map(|(_, share, limit)| {
         let limit_ms = limit.as_millis() as u64;
         // The usual pause of the chain does not count as a stall, however low the limit is.
         let avoided = window.avoided(limit_ms.max(record.usual_pause_ms() + record.block_time_ms));
         // After the hang, a transfer would still have had to become final.
-        let spare_ms = limit_ms.saturating_sub(window.latency_ms(share).unwrap_or(0.0) as u64);
+        let measured_ms = window.latency_ms(share).unwrap_or(0.0) as u64;
+        let spare_ms = limit_ms.saturating_sub(measured_ms);
+        // A fault must not hide a transfer that was late already, or that a stall would have delayed.
+        let stranded = if avoided > 0 { window.stranded() } else { window.stranded_after(measured_ms) };
         let (hung, undated) = (window.due_in_hangs(spare_ms), window.undated_slower_than(limit_ms));
         let (unusable, doubtful, margin) = (window.unusable, window.doubtful, format_duration(limit));
         // Any of these transfers may have been slow. The first group with which the limit is missed is named.
@@ -143,6 +152,7 @@ fn doubt_about_load(record: &Record<'_>, window: &Window, limits: &LatencyLimits
             (avoided, format!("{avoided} more were not sent, behind a backlog or during a stall")),
             (hung, format!("{hung} fell due while their node hung for more than {spare_ms} ms, which is the margin to \
                             the limit of {margin}")),
+            (stranded, format!("{stranded} of those that a fault took with their node may have been slow anyway")),
             (unusable, format!("`send` gave no id for {unusable} more")),
             (undated, format!("{undated} more were too slow, and `send` gave their ids only during the final audit")),
             (doubtful, format!("the chain may have caused {doubtful} of these refusals, because they began after the \

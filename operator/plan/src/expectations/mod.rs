@@ -447,6 +447,11 @@ impl Judge {
         matches!(self.rule, Rule::Latency(_))
     }
 
+    /// Returns the largest limit, if this is the `latency` expectation.
+    pub fn latency_limit_ms(&self) -> Option<u64> {
+        if let Rule::Latency(limits) = &self.rule { Some(latency::largest_ms(limits)) } else { None }
+    }
+
     pub fn awaits_download(&self) -> bool {
         self.result.is_none() && matches!(self.rule, Rule::Download(_))
     }

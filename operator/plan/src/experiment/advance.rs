@@ -54,8 +54,8 @@ impl State {
         for (node, suspension) in suspensions.iter_mut().enumerate() {
             suspension.stays_ended = self.history.is(node, Condition::Down);
         }
-        // A run without expectations, such as a manual fault, continues whatever other links do.
-        if !self.has_no_expectations() {
+        // A manual fault continues whatever other links do.
+        if !self.is_manual {
             self.others.see(log, self.started_ms, &observed.other_faults);
             self.others.see_restarts(log, &self.nodes, &observed.nodes);
             self.name_other_fault(log.now_ms, &mut invalid);
@@ -74,11 +74,11 @@ impl State {
         self.note_answers(log.now_ms);
         self.see_listeners(log, watched_ms, &observed.listeners);
         self.closing.see(watched_ms, observed.audit.as_deref(), &self.nodes, &mut self.agreement);
-        if !self.has_no_expectations() && self.phase != Phase::Pending {
+        if !self.is_manual && self.phase != Phase::Pending {
             self.falls.see(self.started_ms, self.finality.depth, &self.nodes, observed);
         }
         self.acceptance.see(observed.accepted.as_ref());
-        if !self.has_no_expectations() {
+        if !self.is_manual {
             self.wrong_success = self.wrong_success.take().or_else(|| observed.accepted.as_ref()?.failure());
             self.see_joins(log, observed);
         }
@@ -117,7 +117,7 @@ impl State {
             if !phase_before.is_after_baseline() && self.phase.is_after_baseline() {
                 self.see_load(log.now_ms, observed);
             }
-            if phase_before == Phase::Pending && self.phase != Phase::Pending && !self.has_no_expectations() {
+            if phase_before == Phase::Pending && self.phase != Phase::Pending && !self.is_manual {
                 for earlier in Others::earlier(self.started_ms, &observed.other_faults) {
                     log.note(TimelineKind::Note, earlier);
                 }
@@ -173,10 +173,11 @@ impl State {
         let silent_ms = now_ms.saturating_sub(self.nodes.advanced_at_ms().unwrap_or(now_ms));
         self.load.see_silence(silent_ms, observed.load.as_ref(), is_auditing);
         self.load.see_heights(self.heights(observed), &observed.committed_by_height, is_auditing);
+        self.load.see_stranded(&observed.stranded);
         self.load.see(now_ms, observed.load.as_ref(), self.closing.began_ms);
     }
 
-    /// Returns whether this is a proven fault, in a run without expectations, that affects a node which does
+    /// Returns whether this is a proven manual fault that affects a node which does
     /// not answer now. The fault also applies in a new pod, which may need longer to start than a proof is
     /// allowed to take.
     fn awaits_its_node(&self, fault: usize) -> bool {
@@ -186,7 +187,7 @@ impl State {
         // The pod of a node that a fault keeps down still exists, and proves its links.
         let has_no_pod = |node: &usize| is_away(node) && !self.nodes.list[*node].is_down_as_asked();
         let mut ends = kind.link_sets().iter().flat_map(|link_set| link_set.from.iter().chain(&link_set.to));
-        self.has_no_expectations()
+        self.is_manual
             && fault.is_active()
             && fault.was_proven()
             && fault.plan.effect.process().is_none()
@@ -235,8 +236,13 @@ impl State {
     fn suspension_of(&self, node: usize, observed: &Observed) -> Suspension {
         let is = |condition| self.history.is(node, condition);
         let has_other_fault = observed.other_faults.iter().any(|other| other.healed_at_ms.is_none());
+        let failing_disk = self.failing_disk(node, observed);
+        let is_shut_down = self.faults.iter().any(|it| it.plan.effect.is_shutdown() && it.suspends(node));
         Suspension {
-            failing_disk: self.failing_disk(node, observed),
+            // The exit of one process under a failing disk also stops the others, whose disk fails too.
+            may_hang: (failing_disk.is_some() && !is_shut_down)
+                || self.faults.iter().any(|fault| fault.holds_call_of(node)),
+            failing_disk,
             is_signalled: is(Condition::Signalled) && !has_other_fault,
             is_suspended: is(Condition::Suspended),
             is_ended: is(Condition::Down),

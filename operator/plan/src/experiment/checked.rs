@@ -44,7 +44,7 @@ pub struct LogRead {
 /// A line of a log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogLine {
-    /// When it was read.
+    /// When it was read, or 0 for a line of the first start that is from before the run.
     pub at_ms: u64,
     pub text: String,
 }
@@ -123,6 +123,8 @@ pub struct ChainRead {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Found {
     EachOnce,
+    /// The chain has each transaction. It has no replay protection, so further copies were not counted.
+    Each,
     Missing(Wrong),
     Repeated(Wrong),
     /// The node says that it does not keep the first of the blocks in question.

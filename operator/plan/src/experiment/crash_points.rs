@@ -82,6 +82,13 @@ impl FaultState {
         Some((*self.plan.effect.kind().nodes().first()?, self.plan.effect.crash_point()?))
     }
 
+    /// Returns whether the fault has held a call of this node, and its heal has not begun.
+    pub(super) fn holds_call_of(&self, node: NodeIndex) -> bool {
+        self.point().is_some_and(|(own, _)| own == node)
+            && self.arming.as_ref().is_some_and(|arming| arming.crash.is_some())
+            && self.heal_requested_at_ms.is_none()
+    }
+
     pub fn is_in_first_start(&self) -> bool {
         self.point().is_some_and(|(_, point)| point.phase == CrashPhase::FirstStart)
     }

@@ -83,7 +83,7 @@ impl State {
             let exits = self.exits().filter(|_| now_ms >= first_ms + EXIT_GRACE_MS);
             return Some(exits.map(|(node, exit)| self.exit_problem(node, exit)).collect());
         }
-        let loss = || self.lost_blocks.failure.clone().filter(|_| !self.has_no_expectations());
+        let loss = || self.lost_blocks.failure.clone().filter(|_| !self.is_manual);
         let fall = self.falls.problem(&self.record(now_ms, false));
         let others = || self.closing.loss.clone().or_else(|| self.wrong_success.clone());
         fall.or_else(loss).or_else(others).map(|problem| vec![problem])
@@ -126,9 +126,7 @@ impl State {
 
     /// Returns the nodes whose exits and crashes fail the run.
     fn nodes_that_must_not_exit(&self) -> impl Iterator<Item = &NodeState> {
-        // An upgrade to a program that dies has not worked, whatever is expected of the chain.
-        let upgrades = || self.faults.iter().any(|fault| fault.plan.effect.upgrade().is_some());
-        let counts = !self.allow_exits && (!self.has_no_expectations() || upgrades());
+        let counts = !self.allow_exits && !self.is_manual;
         let has_begun =
             |node: &NodeState| self.phase != Phase::Pending || self.has_crashed_first_start(&node.name);
         self.nodes.list.iter().filter(move |node| counts && node.is_honest() && has_begun(node))
@@ -243,10 +241,10 @@ impl State {
         invalid.extend(self.problems_of(Outcome::NotJudged));
         invalid.extend(self.possible_crash());
         invalid.extend(self.closing.doubt.clone());
-        invalid.extend(self.lost_blocks.doubt.clone().filter(|_| !self.has_no_expectations()));
+        invalid.extend(self.lost_blocks.doubt.clone().filter(|_| !self.is_manual));
         invalid.extend(self.misbehaviour.doubt.clone());
         invalid.extend(self.joins.doubt.clone());
-        for node in self.nodes.list.iter().filter(|_| !self.has_no_expectations()) {
+        for node in self.nodes.list.iter().filter(|_| !self.is_manual) {
             match node.attack_acts {
                 None => {}
                 Some(0) => invalid.push(
@@ -265,8 +263,8 @@ impl State {
         let loss = self.closing.lost_blocks(&record).map(|loss| (Weight::Failure, loss));
         let mut needs: Vec<Need> =
             (0..self.faults.len()).flat_map(|n| [Need::Proof(n), Need::Heal(n), Need::Answers(n)]).collect();
-        // A fork fails every run with expectations, so every such run has to rule out a fork.
-        if !self.has_no_expectations() {
+        // A fork fails every judged run, so every such run has to rule out a fork.
+        if !self.is_manual {
             needs.extend([Need::Blocks, Need::CaughtUp, Need::Load]);
         }
         needs.push(Need::Halts);
@@ -319,7 +317,7 @@ impl State {
         let excused = nodes().filter_map(|node| node.excused_exits.remark(&node.name));
         let genesis = self.genesis_difference.as_deref().filter(|_| ending.phase() != Phase::Passed);
         let genesis = genesis.map(|text| Problem::new(Reason::GenesisDiffers, text));
-        let blocks = self.lost_blocks_remarks().into_iter().chain(self.closing.unread_blocks.clone());
+        let blocks = self.lost_blocks_remarks();
         for remark in genesis.into_iter().chain(heals).chain(exits).chain(host).chain(blocks).chain(excused) {
             ending.add(Weight::Remark, remark);
         }

@@ -42,11 +42,9 @@ pub(crate) struct FinalAudit {
     pub mismatch: Option<Problem>,
     /// The first node that has lost older final blocks.
     pub loss: Option<Problem>,
-    /// A remark on the older blocks that the newest audit could not read again.
-    pub unread_blocks: Option<Problem>,
     /// A remark on the results that the newest audit could not read.
     pub unread_results: Option<String>,
-    /// Why the results in the newest audit do not allow the run to pass.
+    /// Why the older blocks or the results in the newest audit do not allow the run to pass.
     pub doubt: Option<Problem>,
 }
 
@@ -138,9 +136,8 @@ impl FinalAudit {
         }
         self.mismatch = self.mismatch.take().or_else(|| results::difference(audit, nodes));
         self.loss = self.loss.take().or_else(|| missing_blocks::lost(audit));
-        self.unread_blocks = missing_blocks::unexplained(audit);
         self.unread_results = results::unread(audit);
-        self.doubt = results::wrong_expression(audit, nodes);
+        self.doubt = missing_blocks::unexplained(audit).or_else(|| results::wrong_expression(audit, nodes));
     }
 
     pub fn is_audited(&self) -> bool {

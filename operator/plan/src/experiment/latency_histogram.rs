@@ -71,6 +71,14 @@ impl LatencyHistogram {
         Some(Self { counts })
     }
 
+    /// Returns a copy without the latencies of `other`, as far as it has them.
+    pub(super) fn without(&self, other: &Self) -> Self {
+        let left = |(bucket, count): (&u16, &u64)| {
+            Some((*bucket, count.checked_sub(other.counts.get(bucket).copied().unwrap_or(0))?))
+        };
+        Self { counts: self.counts.iter().filter_map(left).collect() }
+    }
+
     /// Returns the quantile at `share` (0 to 1) in microseconds, assuming `slower` additional latencies above
     /// all recorded ones. Returns `None` if the quantile is one of those, or if there is no latency.
     pub(super) fn quantile_us(&self, share: f64, slower: u64) -> Option<u64> {

@@ -167,7 +167,7 @@ impl State {
 
     /// Returns whether a lost listener matters. Pods may be replaced before the baseline, and under a manual fault.
     fn depends_on_listeners(&self) -> bool {
-        self.phase != Phase::Pending && !self.has_no_expectations()
+        self.phase != Phase::Pending && !self.is_manual
     }
 
     /// Returns whether the run has ended, but a listener may still turn out to be the cause.

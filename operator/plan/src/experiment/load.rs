@@ -27,6 +27,9 @@ pub(crate) struct LoadSeen {
     earlier: LatencyHistogram,
     send_errors: SendErrorsSeen,
     lost: Lost,
+    /// [`Observed::stranded`](super::Observed::stranded) at the last step, and at the first.
+    stranded: LatencyHistogram,
+    stranded_earlier: LatencyHistogram,
     made_blocks: Option<MadeBlocks>,
 }
 
@@ -104,6 +107,8 @@ pub(crate) struct Window {
     refused: u64,
     /// Transfers that a node refused while a fault affected it, or that a Byzantine node refused.
     pub refused_under_faults: u64,
+    /// See [`Observed::stranded`](super::Observed::stranded).
+    stranded: LatencyHistogram,
     /// Calls that returned neither an id nor an error at nodes that no fault affected, plus the calls that
     /// failed during the final audit.
     pub unusable: u64,
@@ -168,6 +173,14 @@ impl LoadSeen {
         if let Some(made) = &mut self.made_blocks {
             made.see(heights, counts, is_auditing);
         }
+    }
+
+    /// Records the stranded transfers. Call it at each step, before [`Self::see`].
+    pub(super) fn see_stranded(&mut self, stranded: &LatencyHistogram) {
+        if self.first.is_none() {
+            self.stranded_earlier.clone_from(stranded);
+        }
+        self.stranded.clone_from(stranded);
     }
 
     /// See [`MadeBlocks::awaited_distance`].
@@ -289,6 +302,7 @@ impl LoadSeen {
             lost: self.lost.count,
             refused: self.send_errors.unexplained.refused,
             refused_under_faults: self.send_errors.explained_refusals,
+            stranded: self.stranded.without(&self.stranded_earlier),
             unusable,
             unanswered: slow_failures.min(self.send_errors.unexplained.unusable) + last.open_calls.total(),
             unread_at_end_ms: if in_made_blocks.is_some() { 0 } else { last.unread_ms },
@@ -318,6 +332,7 @@ impl Window {
             (self.lost, "were accepted and lost"),
             (self.refused, "were refused"),
             (self.refused_under_faults, "were refused by nodes that a fault affected"),
+            (self.stranded(), "were accepted by nodes that a fault then stopped, and are not final"),
             (self.blamed_on_load, "were refused as duplicates, or for their nonce or funds"),
         ];
         let counts = counts.into_iter().filter(|(count, _)| *count > 0);
@@ -340,7 +355,16 @@ impl Window {
 
     /// Counts the offered transfers that no node has refused or lost.
     pub fn kept(&self) -> u64 {
-        self.offered.saturating_sub(self.never_final() + self.refused_under_faults)
+        self.offered.saturating_sub(self.never_final() + self.refused_under_faults + self.stranded())
+    }
+
+    pub fn stranded(&self) -> u64 {
+        self.stranded.total()
+    }
+
+    /// Counts the stranded transfers that had already waited for more than `usual_ms` when their node was ended.
+    pub fn stranded_after(&self, usual_ms: u64) -> u64 {
+        self.stranded.above_ms(usual_ms).total()
     }
 
     /// Counts the transfers that matter for `latency` and are not final.

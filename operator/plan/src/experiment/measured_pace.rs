@@ -30,8 +30,8 @@ impl State {
     /// Call this at each step, after its blocks were recorded.
     pub(super) fn measure_pace(&mut self, now_ms: u64, observed: &Observed) {
         let head = self.chain_head(observed);
-        // Only Pending waits for the chain's earlier blocks, and a run without expectations skips it.
-        let is_up_to_date = self.phase != Phase::Pending && !self.has_no_expectations();
+        // Only Pending waits for the chain's earlier blocks, and a manual fault skips it.
+        let is_up_to_date = self.phase != Phase::Pending && !self.is_manual;
         let is_calm =
             self.calm_since_ms() <= self.last_step_ms && self.recoveries.were_complete_at(self.last_step_ms);
         // A bug can slow the chain down after a fault, so that time only completes a sample that is too small.

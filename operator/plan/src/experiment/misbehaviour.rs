@@ -79,7 +79,7 @@ impl State {
     /// Call this at each step, before the step's blocks raise the chain's height.
     pub(super) fn see_misbehaviour(&mut self, log: &mut Log, observed: &Observed) {
         let Some(seen) = &observed.misbehaviour else { return };
-        if self.has_no_expectations() || self.ending.is_some() {
+        if self.is_manual || self.ending.is_some() {
             return;
         }
         let next = self.nodes.height + 1;

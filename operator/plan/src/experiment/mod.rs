@@ -137,6 +137,7 @@ use voting_power::VotingPowers;
 
 /// The state of a run. It is opaque to the caller, which persists it with serde and passes it back.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct State {
     format: Format,
     phase: Phase,
@@ -180,6 +181,8 @@ pub struct State {
     abort: Option<Abort>,
     validators: Vec<String>,
     allow_exits: bool,
+    /// See [`ValidExperiment::into_manual`].
+    is_manual: bool,
     finality: Finality,
     history: History,
     gaps: Gaps,
@@ -205,7 +208,7 @@ pub struct State {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 enum Format {
     #[default]
-    V6,
+    V7,
 }
 
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -247,7 +250,7 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         baseline_ms: experiment.baseline.as_millis() as u64,
         settle_ms: experiment.settle.as_millis() as u64,
         block_time_ms: experiment.block_time.as_millis() as u64,
-        nodes: Nodes { chains: experiment.chains.clone(), ..Nodes::new(&experiment.nodes) },
+        nodes: Nodes::of(experiment),
         faults: planned
             .iter()
             .map(|fault| FaultState::new(fault.clone(), &planned, extra_shutdown_ms))
@@ -258,6 +261,7 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         genesis_difference: experiment.genesis_difference.clone(),
         abort: experiment.abort,
         allow_exits: experiment.allow_exits,
+        is_manual: experiment.is_manual,
         finality: experiment.finality.clone(),
         ..State::default()
     }
@@ -359,7 +363,7 @@ impl State {
         let is_overdue =
             |zero_ms: u64| self.last_step_ms > zero_ms + self.baseline_ms + limits::BASELINE_AUDIT_MS;
         let is_stuck = self.phase == Phase::Baseline && self.zero_ms.is_some_and(is_overdue);
-        (is_stuck || self.closing.began_ms.is_some()) && self.ending.is_none() && !self.has_no_expectations()
+        (is_stuck || self.closing.began_ms.is_some()) && self.ending.is_none() && !self.is_manual
     }
 
     /// Returns whether a difference in this node's blocks would fail the run now, because no fault can excuse it.
@@ -367,7 +371,7 @@ impl State {
     pub fn may_audit(&self, node: usize) -> bool {
         self.phase.is_after_baseline()
             && self.ending.is_none()
-            && !self.has_no_expectations()
+            && !self.is_manual
             && !self.history.is(node, Condition::Affected)
             && !self.excuses_answer(node, self.last_step_ms)
             && self.others.last_end_ms().is_none_or(|end_ms| end_ms + limits::GAP_MS < self.last_step_ms)
@@ -380,6 +384,14 @@ impl State {
         self.ending.is_none() && (self.stops.has_silent_node() || self.expect.iter().any(Judge::is_watching))
     }
 
+    /// Returns the age up to which a transfer counts as [stranded](Observed::stranded) if a fault ends its node
+    /// now. An older one has missed every limit of `latency`, or is from before the measured time.
+    pub fn max_stranded_ms(&self) -> Option<u64> {
+        let measured_ms = self.last_step_ms.checked_sub(self.zero_ms? + self.baseline_ms)?;
+        let limit_ms = self.expect.iter().filter_map(Judge::latency_limit_ms).max()?;
+        self.phase.is_after_baseline().then_some(limit_ms.min(measured_ms + limits::STALE_LOAD_MS))
+    }
+
     /// Returns whether any node has reported a block to this run.
     pub fn has_blocks(&self) -> bool {
         self.nodes.height > 0
@@ -387,12 +399,6 @@ impl State {
 
     pub fn verdict(&self) -> Option<&Verdict> {
         self.verdict.as_ref()
-    }
-
-    /// Returns whether the run has no expectations. Such a run waits for no node and says nothing about the
-    /// chain.
-    fn has_no_expectations(&self) -> bool {
-        self.expect.is_empty()
     }
 }
 
@@ -411,6 +417,7 @@ mod tests {
             settle: std::time::Duration::ZERO,
             faults: Vec::new(),
             chains: Vec::new(),
+            neighbours: Vec::new(),
             genesis_difference: None,
             picks: Vec::new(),
             expect: Vec::new(),
@@ -421,6 +428,7 @@ mod tests {
             finality: Finality::default(),
             extra_shutdown_time: std::time::Duration::ZERO,
             begins_with_testnet: false,
+            is_manual: true,
         };
         let (state, _) = step(&start(&experiment, 10_000), 4_000, &Observed::default());
         assert_eq!((state.last_step_ms, state.zero_ms()), (10_000, Some(10_000)));

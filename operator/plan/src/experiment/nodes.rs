@@ -2,13 +2,14 @@
 
 mod lifecycle;
 
+use netsplit_spec::{NodeIndex, ValidExperiment};
 use serde::{Deserialize, Serialize};
 
 use self::lifecycle::Ended;
 pub(crate) use self::lifecycle::Exit;
 use super::agreement::Agreement;
 use super::block_time::{BlockTime, Fresh};
-use super::exits::ExitLog;
+use super::exits::{ExitLog, ProcessExit};
 use super::failing_disks::ExcusedExits;
 use super::history::History;
 use super::limits::REPORT_GRACE_MS;
@@ -42,6 +43,9 @@ pub(crate) struct Nodes {
 #[allow(clippy::struct_excessive_bools, reason = "each is an answer by itself")]
 pub(crate) struct NodeState {
     pub name: String,
+    /// Its fixed neighbours, or nothing if it can connect to every node.
+    #[serde(with = "crate::spans")]
+    pub neighbours: Vec<NodeIndex>,
     pub up: bool,
     pub following: bool,
     /// Whether it made blocks faster than its stream delivered them, the last time that it was not
@@ -83,6 +87,8 @@ pub(crate) struct NodeState {
     ended: Option<Ended>,
     /// The node's first exit without a fault during the run, if the backend has confirmed one.
     pub exit: Option<Exit>,
+    /// The first of its processes that was killed at the end of its grace period.
+    pub overdue_process: Option<ProcessExit>,
     /// The id of the newest exit of one of its processes.
     last_exit_id: Option<u64>,
     /// Whether the backend has not known the node's exits at any time since the run began.
@@ -113,6 +119,8 @@ pub(crate) struct Suspension {
     pub is_partial: bool,
     /// Whether one of the node's processes is kept down. Like a restart, that may set its height back.
     pub is_partly_ended: bool,
+    /// Whether a fault explains why a process does not exit within its grace period.
+    pub may_hang: bool,
     pub failing_disk: Option<FailingDisk>,
 }
 
@@ -136,6 +144,14 @@ impl Nodes {
         let list =
             names.iter().map(|name| NodeState { name: name.clone(), ..NodeState::default() }).collect();
         Self { list, ..Self::default() }
+    }
+
+    pub fn of(experiment: &ValidExperiment) -> Self {
+        let mut nodes = Self { chains: experiment.chains.clone(), ..Self::new(&experiment.nodes) };
+        for (node, neighbours) in nodes.list.iter_mut().zip(&experiment.neighbours) {
+            node.neighbours.clone_from(neighbours);
+        }
+        nodes
     }
 
     /// Returns the time at which the highest block was first reported.
@@ -270,7 +286,9 @@ impl Nodes {
     /// Discards the exits so far. Before the baseline, the nodes' pods may still be replaced.
     pub fn forget_exits(&mut self, now_ms: u64) {
         self.exits_forgotten_at_ms = now_ms;
-        self.list.iter_mut().for_each(|node| node.exit = None);
+        for node in &mut self.list {
+            (node.exit, node.overdue_process) = (None, None);
+        }
     }
 }
 

@@ -39,6 +39,12 @@ pub struct Observed {
     /// The count of final transfers at each of the latest blocks that the load has read, in ascending order.
     /// The run's state keeps a copy of `load`, but not of this list.
     pub committed_by_height: Vec<CommittedAt>,
+    /// The transfers that are not final, and may have disappeared with their node: it had accepted them, a fault then
+    /// ended it, and the load cannot send them again. Each has its age at that time, which is at most
+    /// [`State::max_stranded_ms`](crate::experiment::State::max_stranded_ms). `load` counts them neither as
+    /// waiting nor as lost.
+    #[serde(default)]
+    pub stranded: super::LatencyHistogram,
     /// The accepted transactions. This is set whenever the testnet's own load runs, even if no expectation
     /// needs `load`.
     pub accepted: Option<Accepted>,

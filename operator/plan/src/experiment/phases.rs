@@ -44,9 +44,9 @@ impl State {
 
     fn pending(&mut self, log: &mut Log, observed: &Observed) {
         let now_ms = log.now_ms;
-        if self.has_no_expectations() {
+        if self.is_manual {
             self.zero_ms = Some(now_ms);
-            self.enter(log, Phase::Running, "no expectations; faults start at once");
+            self.enter(log, Phase::Running, "a manual fault starts at once");
         } else if self.awaits_first_start(log, observed) {
             // The crash points and their faults have time limits of their own.
             if let Some(problem) = self.exit_before_the_run(now_ms, observed) {
@@ -241,7 +241,8 @@ impl State {
         let settled = over
             && !awaits_refusals
             && log.now_ms >= settled_ms
-            && !self.awaits_replays(log.now_ms, settled_ms);
+            && !self.awaits_replays(log.now_ms, settled_ms)
+            && !self.awaits_new_version(log.now_ms);
         if self.record(log.now_ms, false).catches_up() {
             return;
         }
@@ -263,8 +264,16 @@ impl State {
                 self.revise(log, true, Judge::miss_for_stopped_nodes);
                 self.judge(log, true);
                 self.conclude(log);
+                self.doubt_overdue_shutdowns();
             }
         }
+    }
+
+    /// Keeps a run from passing if a shutdown was not graceful. Call it at the end, so that a failure still counts.
+    fn doubt_overdue_shutdowns(&mut self) {
+        let nodes = self.nodes.list.iter().filter(|_| !self.is_manual);
+        let overdue: Vec<Problem> = nodes.filter_map(NodeState::overdue_shutdown).collect();
+        self.end(overdue.into_iter().map(|problem| (Weight::Doubt, problem)));
     }
 
     /// Returns whether the final audit has to wait for the blocks that the chain may have made unseen. While the nodes
@@ -273,8 +282,18 @@ impl State {
         self.nodes.unseen_ms() > 0
             && self.closing.began_ms.is_none()
             && now_ms < settled_ms.saturating_add(UNWATCHED_MS)
-            && !self.has_no_expectations()
+            && !self.is_manual
             && !self.has_failed()
+    }
+
+    /// Returns whether the final audit has to wait for the first answer of an upgraded node. Without an expectation
+    /// that sets a limit, a new version gets as long as a first start.
+    fn awaits_new_version(&self, now_ms: u64) -> bool {
+        let may_answer = |fault: &FaultState| {
+            !fault.unanswered.is_empty()
+                && fault.healed_at_ms.is_some_and(|at_ms| now_ms < at_ms + PENDING_MS)
+        };
+        self.expect.is_empty() && self.faults.iter().any(may_answer)
     }
 
     /// Returns whether the record is as complete as it will get.
@@ -285,14 +304,8 @@ impl State {
         if awaits_line || self.faults.iter().any(|fault| fault.awaits_proof) {
             return false;
         }
-        if self.has_no_expectations() {
-            let may_answer = |fault: &FaultState| {
-                !fault.unanswered.is_empty()
-                    && fault.healed_at_ms.is_some_and(|at_ms| now_ms < at_ms + PENDING_MS)
-            };
-            return self.without_effect().is_none()
-                && self.exits().next().is_none()
-                && !self.faults.iter().any(may_answer);
+        if self.is_manual {
+            return self.without_effect().is_none();
         }
         // Each of these problems ends the run at a later step.
         if self.exits().next().is_some() || !self.falls.is_empty() || self.without_effect().is_some() {

@@ -1,5 +1,7 @@
-//! Determines which nodes can make progress under a set of faults. Every pair of nodes counts as linked,
-//! whatever the topology is. If the faults include a cut, this takes N * N steps for N nodes.
+//! Determines which nodes can make progress under a set of faults. If the faults include a cut, this takes N * N
+//! steps for N nodes.
+
+use std::collections::BTreeSet;
 
 use netsplit_spec::{Finality, NodeIndex};
 
@@ -8,33 +10,24 @@ use crate::faults::Effect;
 
 /// Returns for each node whether it runs, and can reach the validators or miners that can make blocks. A
 /// chain must not rely on a Byzantine node for a vote, nor on a Byzantine or light node to relay a message.
+///
+/// A node whose neighbours give it no such path even without a fault counts as a neighbour of all nodes. Otherwise
+/// any fault would excuse it.
 pub(super) fn can_progress(nodes: &[NodeState], finality: &Finality, faults: &[&Effect]) -> Vec<bool> {
-    let cuts = Cuts::of(nodes.len(), faults);
-    let (relays, others): (Vec<NodeIndex>, Vec<NodeIndex>) =
-        free(nodes.len(), faults).partition(|node| nodes[*node].relays());
-    let sides = cuts.sides(relays);
-    let side = progressing_side(&sides, nodes, finality);
-    let mut can_progress = vec![false; nodes.len()];
-    for node in &side {
-        can_progress[*node] = true;
-    }
-    for node in others {
-        can_progress[node] = side.iter().any(|relay| cuts.is_open(node, *relay));
+    let mut can_progress = Network::of(nodes, faults).can_progress(finality);
+    if nodes.iter().any(|node| !node.neighbours.is_empty()) && !nodes.iter().all(NodeState::relays) {
+        let without_faults = Network::of(nodes, &[]).can_progress(finality);
+        let in_mesh = Network { is_mesh: true, ..Network::of(nodes, faults) }.can_progress(finality);
+        for node in (0..nodes.len()).filter(|node| !without_faults[*node]) {
+            can_progress[node] = in_mesh[node];
+        }
     }
     can_progress
 }
 
 /// Groups the nodes that run and relay into sides, within which they reach each other.
 pub(super) fn sides(nodes: &[NodeState], faults: &[&Effect]) -> Vec<Vec<NodeIndex>> {
-    Cuts::of(nodes.len(), faults)
-        .sides(free(nodes.len(), faults).filter(|node| nodes[*node].relays()).collect())
-}
-
-/// Returns the nodes that no fault suspends.
-fn free(count: usize, faults: &[&Effect]) -> impl Iterator<Item = NodeIndex> {
-    (0..count).filter(|node| {
-        !faults.iter().filter_map(|fault| fault.process()).any(|suspension| suspension.nodes.contains(node))
-    })
+    Network::of(nodes, faults).sides()
 }
 
 /// Returns the nodes of the side that can make blocks.
@@ -50,15 +43,21 @@ fn progressing_side(sides: &[Vec<NodeIndex>], nodes: &[NodeState], finality: &Fi
     sides.iter().filter(goes_on).flatten().copied().collect()
 }
 
-/// The links that are cut in either direction.
-struct Cuts {
-    count: usize,
-    /// A matrix of `count` by `count` links. It is empty if there is no cut.
+/// The nodes and links that a set of faults leaves.
+struct Network<'a> {
+    nodes: &'a [NodeState],
+    /// The nodes that no fault suspends.
+    free: Vec<NodeIndex>,
+    /// Whether every node can connect to every other.
+    is_mesh: bool,
+    /// A matrix that says for each pair of nodes whether their link is cut in either direction. It is empty if there
+    /// is no cut.
     is_cut: Vec<bool>,
 }
 
-impl Cuts {
-    fn of(count: usize, faults: &[&Effect]) -> Self {
+impl<'a> Network<'a> {
+    fn of(nodes: &'a [NodeState], faults: &[&Effect]) -> Self {
+        let count = nodes.len();
         let mut is_cut = Vec::new();
         for link_set in faults.iter().filter_map(|fault| fault.cut()).flat_map(|cut| &cut.link_sets) {
             is_cut.resize(count * count, false);
@@ -69,22 +68,46 @@ impl Cuts {
                 is_cut[to * count + from] = true;
             }
         }
-        Self { count, is_cut }
+        let suspensions = || faults.iter().filter_map(|fault| fault.process());
+        let free = (0..count).filter(|node| !suspensions().any(|it| it.nodes.contains(node))).collect();
+        Self { nodes, free, is_mesh: nodes.iter().all(|node| node.neighbours.is_empty()), is_cut }
     }
 
-    fn is_open(&self, one: NodeIndex, other: NodeIndex) -> bool {
-        self.is_cut.get(one * self.count + other) != Some(&true)
+    fn is_linked(&self, one: NodeIndex, other: NodeIndex) -> bool {
+        (self.is_mesh || self.nodes[one].neighbours.binary_search(&other).is_ok())
+            && self.is_cut.get(one * self.nodes.len() + other) != Some(&true)
     }
 
-    /// Groups these nodes into sides, within which they reach each other directly or through other nodes.
-    fn sides(&self, mut left: Vec<NodeIndex>) -> Vec<Vec<NodeIndex>> {
+    fn can_progress(&self, finality: &Finality) -> Vec<bool> {
+        let side = progressing_side(&self.sides(), self.nodes, finality);
+        let mut can_progress = vec![false; self.nodes.len()];
+        for node in &side {
+            can_progress[*node] = true;
+        }
+        for node in self.free.iter().copied().filter(|node| !self.nodes[*node].relays()) {
+            can_progress[node] = side.iter().any(|relay| self.is_linked(node, *relay));
+        }
+        can_progress
+    }
+
+    /// Groups the free relays into sides, within which they reach each other directly or through other relays.
+    fn sides(&self) -> Vec<Vec<NodeIndex>> {
+        let mut left: BTreeSet<NodeIndex> =
+            self.free.iter().copied().filter(|node| self.nodes[*node].relays()).collect();
         let mut sides = Vec::new();
-        while let Some(first) = left.pop() {
+        while let Some(first) = left.pop_last() {
             let mut side = Vec::new();
             let mut reached = vec![first];
             while let Some(node) = reached.pop() {
                 side.push(node);
-                reached.extend(left.extract_if(.., |other| self.is_open(node, *other)));
+                if self.is_mesh {
+                    reached.extend(left.extract_if(.., |other| self.is_linked(node, *other)));
+                } else {
+                    let neighbours = self.nodes[node].neighbours.iter().copied();
+                    reached.extend(
+                        neighbours.filter(|other| self.is_linked(node, *other) && left.remove(other)),
+                    );
+                }
             }
             sides.push(side);
         }
@@ -142,6 +165,31 @@ mod tests {
             Finality { makers: vec![1, 2, 3], stakes: vec![1, 5, 1], quorum: Some(5), ..Finality::default() };
         assert_eq!(can_progress(&nodes, &finality, &[&cut(&[2], &[0, 1, 3])]), [false, false, true, false]);
         assert_eq!(can_progress(&nodes, &finality, &[&kill(&[2])]), [false; 4]);
+    }
+
+    /// Connects nodes 0 to 3 in a ring, and node 4 only to node 3.
+    fn ring_with_tail(nodes: &mut [NodeState]) {
+        for (node, neighbours) in nodes.iter_mut().zip([&[1, 3][..], &[0, 2], &[1, 3], &[0, 2, 4], &[3]]) {
+            node.neighbours = neighbours.to_vec();
+        }
+    }
+
+    #[test]
+    fn a_node_needs_a_path_through_its_neighbours() {
+        assert_eq!(progressing(ring_with_tail, Some(3), &kill(&[0])), [1, 2, 3, 4]);
+        assert_eq!(progressing(ring_with_tail, Some(3), &kill(&[3])), [0, 1, 2]);
+        assert_eq!(progressing(ring_with_tail, Some(3), &cut(&[3], &[4])), [0, 1, 2, 3]);
+        assert_eq!(progressing(ring_with_tail, Some(2), &kill(&[1, 3])), [0; 0]);
+    }
+
+    #[test]
+    fn an_unrelated_fault_does_not_block_a_node_whose_only_neighbour_is_byzantine() {
+        let eclipsed = |nodes: &mut [NodeState]| {
+            ring_with_tail(nodes);
+            nodes[3].attack_acts = Some(0);
+        };
+        assert!(progressing(eclipsed, Some(2), &kill(&[0])).contains(&4));
+        assert!(!progressing(eclipsed, Some(2), &kill(&[4])).contains(&4));
     }
 
     #[test]

@@ -22,7 +22,8 @@ fn a_state_tells_how_far_its_run_has_come() {
 
 #[test]
 fn a_fault_can_be_aimed_until_it_is_requested() {
-    let valid = |node: &str| experiment(&format!("faults: [{{at: 0s, for: 9s, kill: [{node}]}}]"));
+    let valid =
+        |node: &str| experiment(&format!("faults: [{{at: 0s, for: 9s, kill: [{node}]}}]")).into_manual();
     let requested = |state| step(&state, EPOCH, &Observed::default()).0;
     let effect = |node| requested(start(&valid(node), EPOCH)).active_faults().next().unwrap().effect.clone();
     let mut state = start(&valid("full-0"), EPOCH);

@@ -19,7 +19,7 @@ fn timeline(run: &Run) -> String {
 
 #[test]
 fn the_action_has_the_clocks_and_their_offset() {
-    let valid = experiment("faults: [{at: 0, for: 5s, clock: [full, full-1], offset: 1m}]");
+    let valid = experiment("faults: [{at: 0, for: 5s, clock: [full, full-1], offset: 1m}]").into_manual();
     let state = netsplit_plan::experiment::start(&valid, 1_000);
     let (state, actions) = netsplit_plan::experiment::step(&state, 1_100, &Observed::default());
     let applied = actions.iter().find_map(|action| match action {

@@ -8,6 +8,8 @@ use netsplit_plan::experiment::{
     ExitCode, HostPressure, Observed, OtherFault, Outcome, Phase, Reason, TimelineKind, limits,
 };
 
+type NewWorld = fn() -> World;
+
 fn between(from: u64, to: u64) -> When {
     Box::new(move |now| (from..to).contains(&now))
 }
@@ -385,7 +387,7 @@ fn progress_allows_no_long_pause() {
 
 #[test]
 fn a_plain_fault_waits_for_nothing_and_ends_with_its_heal() {
-    let plain = experiment("faults: [{at: 0s, for: 2s, partition: [[validator], [full]]}]");
+    let plain = experiment("faults: [{at: 0s, for: 2s, partition: [[validator], [full]]}]").into_manual();
     let mut world = World { dead: Box::new(|_| true), up: Box::new(|node, _| node != 0), ..World::default() };
     let run = world.run(&plain, &|_| false);
     assert_eq!(run.verdict.phase, Phase::Passed, "{:#?}", run.verdict);
@@ -393,6 +395,26 @@ fn a_plain_fault_waits_for_nothing_and_ends_with_its_heal() {
     assert_eq!(world.healed[0].0, 2_200);
     let run = World { applies: false, ..World::default() }.run(&plain, &|_| false);
     assert_eq!(run.verdict.phase, Phase::Invalid, "{:#?}", run.verdict);
+}
+
+#[test]
+fn a_crash_a_fork_or_lost_blocks_fail_a_run_without_expectations_but_no_manual_fault() {
+    let valid = experiment("faults: [{at: 5s, for: 5s, partition: [[validator], [full]]}]");
+    let worlds: [(NewWorld, &[Reason]); 4] = [
+        (World::default, &[]),
+        (
+            || World { up: Box::new(|node, now| node != 4 || now < 7_000), ..World::default() },
+            &[Reason::NodeExited],
+        ),
+        (|| World { forks_at: Some(23), ..World::default() }, &[Reason::Fork]),
+        (|| World { audited_height: Some(3), ..World::default() }, &[Reason::FinalBlocksLost]),
+    ];
+    for (world, codes) in worlds {
+        let verdict = world().run(&valid, &|_| false).verdict;
+        let phase = if codes.is_empty() { Phase::Passed } else { Phase::Failed };
+        assert_eq!((verdict.phase, &verdict.reason_codes()[..]), (phase, codes), "{verdict:#?}");
+        assert_eq!(world().run(&valid.clone().into_manual(), &|_| false).verdict.phase, Phase::Passed);
+    }
 }
 
 #[test]

@@ -35,7 +35,7 @@ fn packets_that_the_emulation_loses_make_the_run_invalid() {
         World { emulation_faults: errors(9_000), ..World::default() },
         "the link emulation failed: the link agent was started again",
     );
-    let plain = experiment("faults: [{at: 5s, for: 10s, partition: [[validator], [full]]}]");
+    let plain = experiment("faults: [{at: 5s, for: 10s, partition: [[validator], [full]]}]").into_manual();
     let mut world = World { emulation_faults: errors(9_000), links_off: after(6_000), ..World::default() };
     let run = world.run(&plain, &|_| false);
     assert_eq!(run.verdict.phase, Phase::Passed, "a fault by hand continues");

@@ -37,7 +37,7 @@ fn the_chain_progresses_without_a_killed_validator_which_recovers() {
 
 #[test]
 fn the_action_has_the_nodes_and_what_is_done_to_them() {
-    let valid = experiment("faults: [{at: 0, for: 5s, pause: [full, full-1]}]");
+    let valid = experiment("faults: [{at: 0, for: 5s, pause: [full, full-1]}]").into_manual();
     let state = netsplit_plan::experiment::start(&valid, 1_000);
     let (_, actions) = netsplit_plan::experiment::step(&state, 1_100, &Observed::default());
     let applied = actions.iter().find_map(|action| match action {
@@ -192,7 +192,7 @@ fn a_violated_kill_is_invalid() {
 #[test]
 fn a_plain_fault_waits_for_a_node_that_is_away() {
     for fault in ["clock: [validator-1], offset: -2s", "cut: {from: [validator-0], to: [validator-1]}"] {
-        let plain = experiment(&format!("faults: [{{at: 0, for: 30s, {fault}}}]"));
+        let plain = experiment(&format!("faults: [{{at: 0, for: 30s, {fault}}}]")).into_manual();
         let is_away = |now| (5_000..15_000).contains(&now);
         for (away_node, phase) in [(1, Phase::Passed), (2, Phase::Invalid)] {
             let mut world = World {
@@ -203,4 +203,32 @@ fn a_plain_fault_waits_for_a_node_that_is_away() {
             assert_eq!(world.run(&plain, &|_| false).verdict.phase, phase, "{fault}");
         }
     }
+}
+
+#[test]
+fn a_node_behind_a_dead_sentry_has_to_recover_only_once_the_sentry_is_back() {
+    let mesh = experiment(
+        "faults: [{at: 5s, for: 20s, kill: [full-0]}, {name: short, at: 6s, for: 2s, kill: [validator-0]}]\n  \
+         expect: [recover: {within: 5s, after: short}]",
+    );
+    let mut sentry = mesh.clone();
+    sentry.neighbours =
+        [&[1, 2, 3][..], &[0, 2, 3], &[0, 1, 3], &[0, 1, 2, 4], &[3, 5], &[4]].map(Vec::from).into();
+    let phase = |valid, until_ms: u64| {
+        let withheld = std::cell::RefCell::new(Vec::new());
+        let edit = move |now, observed: &mut Observed| {
+            let blocks = &mut observed.nodes[5].new_blocks;
+            if (5_000..until_ms).contains(&now) {
+                withheld.borrow_mut().append(blocks);
+            } else {
+                blocks.splice(..0, withheld.take());
+                for block in blocks {
+                    block.at_ms = crate::world::EPOCH + now;
+                }
+            }
+        };
+        World { edit: Box::new(edit), ..World::default() }.run(valid, &|_| false).verdict.phase
+    };
+    let phases = [phase(&sentry, 27_000), phase(&sentry, 33_000), phase(&mesh, 27_000)];
+    assert_eq!(phases, [Phase::Passed, Phase::Failed, Phase::Failed]);
 }

@@ -96,6 +96,41 @@ fn a_nonzero_exit_code_makes_the_run_invalid_if_the_end_of_the_output_is_lost() 
 }
 
 #[test]
+fn a_process_that_outlasts_its_grace_period_makes_the_run_invalid() {
+    let overdue = |from_ms| reporting(from_ms, exit("signer", ExitCause::GraceExpired, false));
+    for fields in [
+        RESTART.to_owned(),
+        RESTART.replace("]}]", "], killAfter: 1m}]"),
+        RESTART.replace("restart: [validator-2]", "upgrade: [validator-2], to: {program: new}"),
+        RESTART.replace("restart", "leave"),
+        format!("{RESTART}\n  allowExits: true"),
+    ] {
+        let verdict = run(overdue(5_400), &fields).verdict;
+        assert_eq!((verdict.phase, verdict.reason_codes()), (Phase::Invalid, vec![Reason::FaultNotProven]));
+        let reason = &verdict.reasons()[0];
+        assert!(
+            reason.contains("process `signer`") && reason.contains("`gracePeriod`"),
+            "{fields}: {reason}"
+        );
+    }
+    let byzantine = World { conduct: ConductObserved::Byzantine(1), ..overdue(5_400) };
+    let interrupted = reporting(5_400, exit("node", ExitCause::Killed, false));
+    for world in [overdue(0), byzantine, interrupted] {
+        assert_eq!(run(world, &RESTART.replace("]}]", "], killAfter: 20ms}]")).verdict.phase, Phase::Passed);
+    }
+}
+
+#[test]
+fn an_overdue_shutdown_hides_no_failure() {
+    let world =
+        World { lost_node: Some(2), ..reporting(5_400, exit("node", ExitCause::GraceExpired, false)) };
+    assert_eq!(
+        run(world, &RESTART.replace("agreement", "recover: {within: 5s}")).verdict.phase,
+        Phase::Failed
+    );
+}
+
+#[test]
 fn a_possible_crash_does_not_count_before_the_baseline() {
     let unclear = ProcessExit { may_have_crashed: true, ..exit("app", ExitCause::Shutdown, false) };
     let following = Box::new(|node, now| node != 0 || now >= 2_000);

@@ -145,7 +145,7 @@ fn faults() {
 
 #[test]
 fn plain_faults() {
-    let plain = |fault: &str| experiment(&format!("faults: [{{at: 0s, for: 20s, {fault}}}]"));
+    let plain = |fault: &str| experiment(&format!("faults: [{{at: 0s, for: 20s, {fault}}}]")).into_manual();
     let cut = plain("cut: {from: [full-0], to: [full-1]}");
     let clock = plain("clock: [full-0], offset: 2s");
     let lapses = |node| World {

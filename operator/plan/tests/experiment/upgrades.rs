@@ -89,7 +89,7 @@ fn a_node_that_exits_at_its_start_after_a_fault_fails_the_run() {
                 node.ending = (!node.up).then_some(ExitStatus::Code(1));
             }
         };
-        for expect in ["agreement"].into_iter().chain((faults == UPGRADE).then_some("")) {
+        for expect in ["agreement", ""] {
             let mut world = World { edit: Box::new(crashes), confirms_after: 1_000, ..World::default() };
             let run = run(&mut world, &format!("{faults}\n  expect: [{expect}]"));
             ends(&run, Phase::Failed, &Reason::NodeExited, "exited (1) at its start");

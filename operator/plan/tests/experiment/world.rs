@@ -6,7 +6,7 @@ use netsplit_plan::experiment::{
     start, step,
 };
 use netsplit_plan::{Effect, LinkSet, NodeIndex, SuspensionFault};
-use netsplit_spec::{Document, ValidExperiment, parse, validate};
+use netsplit_spec::{Document, ValidExpectation, ValidExperiment, checks::ValidCheck, parse, validate};
 
 pub const EPOCH: u64 = 1_700_000_000_000;
 pub const STEP: u64 = 100;
@@ -221,7 +221,13 @@ spec:
     let documents = parse(&text, "e.yaml").unwrap_or_else(|problems| panic!("{problems}"));
     match &documents[..] {
         [Document::Testnet(testnet), Document::Experiment(experiment)] => {
-            validate(experiment, &testnet.started_for(experiment)).expect("a valid experiment")
+            let mut valid =
+                validate(experiment, &testnet.started_for(experiment)).expect("a valid experiment");
+            // The world has no votes, so it cannot answer the check that comes with `recover`.
+            valid.expect.retain(
+                |it| !matches!(it, ValidExpectation::Check(ValidCheck::Query(it)) if it.of_chain.is_some()),
+            );
+            valid
         }
         other => panic!("{other:?}"),
     }

@@ -103,7 +103,7 @@ pub(crate) fn check(
     if context.is_check_only || report.problems.len() > before || !whole || faults.len() < occurrences.len() {
         return None;
     }
-    expect.extend(implied_checks(draft, context).into_iter().map(ValidExpectation::Check));
+    expect.extend(implied_checks(draft, &expect, context).into_iter().map(ValidExpectation::Check));
     let experiment = &draft.experiment;
     Some(ValidExperiment {
         baseline: experiment.baseline(),
@@ -112,6 +112,7 @@ pub(crate) fn check(
         testnet: experiment.testnet.clone(),
         nodes: context.table.nodes().to_vec(),
         chains: context.table.chains.clone(),
+        neighbours: Vec::new(),
         genesis_difference: context.table.genesis_difference.clone(),
         block_time: context.block_time,
         faults,
@@ -124,6 +125,7 @@ pub(crate) fn check(
         finality: context.table.finality.clone(),
         extra_shutdown_time: context.table.extra_shutdown_time,
         begins_with_testnet: false,
+        is_manual: false,
     })
 }
 

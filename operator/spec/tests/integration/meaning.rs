@@ -11,6 +11,12 @@ use netsplit_spec::{
 const QUICKSTART: &str = include_str!("../../../../examples/quickstart.yaml");
 const SPLIT_BRAIN: &str = include_str!("../../../../examples/split-brain.yaml");
 
+/// Returns the expectations without the last one, which must be the check that `recover` brings with it.
+fn before_voting(all: &[ValidExpectation]) -> &[ValidExpectation] {
+    let [listed @ .., ValidExpectation::Check(_)] = all else { panic!("{all:?}") };
+    listed
+}
+
 fn documents(text: &str) -> (Vec<Testnet>, Vec<Experiment>) {
     let documents = parse(text, "test.yaml").unwrap_or_else(|problems| panic!("{problems}"));
     let mut testnets = Vec::new();
@@ -63,7 +69,7 @@ fn the_examples_are_valid_and_describe_their_testnet_once() {
         FaultKind::Partition { partition: vec![vec![0, 1, 4], vec![2, 3, 5]], rest: None }
     );
     assert_eq!(
-        valid.expect,
+        before_voting(&valid.expect),
         [
             ValidExpectation::Stall { within: seconds(5), fault: 0 },
             ValidExpectation::Recover { within: seconds(5), fault: 0 },
@@ -125,7 +131,7 @@ fn an_expectation_without_after_is_about_the_last_start_or_heal() {
     ));
     let valid = validate(&experiment, &documents(QUICKSTART).0[0]).unwrap();
     assert_eq!(
-        valid.expect,
+        before_voting(&valid.expect),
         [
             ValidExpectation::Stall { within: seconds(5), fault: 1 },
             ValidExpectation::Recover { within: seconds(5), fault: 0 },
@@ -145,12 +151,12 @@ fn an_expectation_without_after_is_about_the_last_start_or_heal() {
 }
 
 #[test]
-fn the_default_baseline_ends_before_the_first_fault_and_is_zero_without_expectations() {
+fn the_default_baseline_ends_before_the_first_fault_with_or_without_expectations() {
     let fault = "faults: [{at: 3s, for: 5s, partition: [[validator], [full]]}]";
     assert_eq!(experiment(&format!("{fault}, expect: [agreement]")).baseline(), seconds(3));
     assert_eq!(experiment(&format!("{fault}, expect: [agreement], baseline: 1s")).baseline(), seconds(1));
     let plain = experiment(fault);
-    assert_eq!((plain.baseline(), plain.settle()), (Duration::ZERO, Duration::ZERO));
+    assert_eq!((plain.baseline(), plain.settle()), (seconds(3), seconds(2)));
     assert_eq!(experiment("expect: [agreement]").baseline(), seconds(5));
 }
 
@@ -435,7 +441,7 @@ fn a_repeated_fault_becomes_one_fault_for_each_repeat() {
         ]
     );
     assert_eq!(
-        valid.expect,
+        before_voting(&valid.expect),
         [
             ValidExpectation::Recover { within: seconds(5), fault: 2 },
             ValidExpectation::Recover { within: seconds(4), fault: 0 },

@@ -16,7 +16,7 @@ use super::report::{Dropped, LoadReport};
 use super::sender::{Maker, SenderLane};
 use super::sequenced::Sequencer;
 use super::tracker::Tracker;
-use super::{Finals, LoadConfig, LoadSource};
+use super::{LoadConfig, LoadSource};
 use crate::client::ChainClient;
 
 /// The interval at which lanes get credit. A batch covers about this much time.
@@ -39,11 +39,10 @@ const CLOSE_LIMIT: Duration = Duration::from_secs(1);
 pub(super) async fn run(
     config: LoadConfig,
     source: LoadSource,
-    finals: Finals,
+    tracker: Arc<Tracker>,
     mut stopped: watch::Receiver<bool>,
     publish: watch::Sender<LoadReport>,
 ) -> LoadReport {
-    let tracker = Arc::new(Tracker::new(&source, finals));
     let patience =
         config.duration.map_or(Duration::MAX, |_| PREPARE_LIMIT.max(PREPARE_SETTLES * config.settle));
     tokio::select! {

@@ -80,6 +80,9 @@ pub struct LoadReport {
     /// The ages of the transfers that were sent and are not final.
     #[serde(skip)]
     pub waiting: LatencyHistogram,
+    /// See [`Observed::stranded`](netsplit_plan::experiment::Observed::stranded).
+    #[serde(skip)]
+    pub stranded: LatencyHistogram,
     /// The ages of the unanswered calls that ask a node to create a transaction.
     #[serde(skip)]
     pub open_calls: LatencyHistogram,
@@ -268,6 +271,8 @@ pub(super) struct Counters {
     rejected: u64,
     send_errors: BTreeMap<String, SendErrors>,
     lost: LatencyHistogram,
+    /// The lost part of [`LoadReport::stranded`], which is not in `lost`.
+    pub stranded_and_lost: LatencyHistogram,
     dropped: BTreeMap<Dropped, u64>,
     due_in_hangs: LatencyHistogram,
     /// The latencies in microseconds.
@@ -299,6 +304,7 @@ impl Counters {
             rejected: 0,
             send_errors: BTreeMap::new(),
             lost: LatencyHistogram::default(),
+            stranded_and_lost: LatencyHistogram::default(),
             dropped: BTreeMap::new(),
             due_in_hangs: LatencyHistogram::default(),
             latency: Histogram::new_with_bounds(1, limit, 3)
@@ -349,14 +355,17 @@ impl Counters {
         self.send_errors.entry(node.to_owned()).or_default().unusable += count;
     }
 
-    pub fn lose(&mut self, age: Duration) {
+    pub fn lose(&mut self, age: Duration, stranded_after: Option<Duration>) {
         self.given_up += 1;
-        self.lost.record(age.as_micros() as u64, 1);
+        match stranded_after {
+            Some(waited) => self.stranded_and_lost.record(waited.as_micros() as u64, 1),
+            None => self.lost.record(age.as_micros() as u64, 1),
+        }
     }
 
     pub fn transactions(&self, offered: u64, pending: u64) -> Transactions {
         let (finalized, failed, refused, lost) =
-            (self.committed, self.failed, self.rejected, self.lost.total());
+            (self.committed, self.failed, self.rejected, self.lost.total() + self.stranded_and_lost.total());
         let failed_as_intended = self.failed_as_intended;
         let not_sent =
             offered.saturating_sub(finalized + failed + failed_as_intended + refused + lost + pending);

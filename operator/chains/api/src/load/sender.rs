@@ -30,6 +30,8 @@ const BACKOFF: Duration = Duration::from_millis(200);
 /// A node that creates a transaction on request.
 #[async_trait]
 pub trait Sender: Send + Sync {
+    fn node_name(&self) -> &str;
+
     /// Waits until the node has the blocks that set up a new chain, which may fund its transactions.
     async fn until_prepared(&self) {}
 
@@ -93,7 +95,8 @@ impl SenderLane {
                 if sender.is_answer_final() {
                     self.tracker.finals.acknowledge(id, lowest_height);
                 }
-                self.tracker.sent(call, id);
+                // A node may not forget a transaction that it has called final.
+                self.tracker.sent(call, id, (!sender.is_answer_final()).then(|| sender.node_name()));
                 Ok(())
             }
             Maker::Sequencer(sequencer) => sequencer.send(call, sent, account).await,
@@ -216,6 +219,10 @@ mod tests {
 
     #[async_trait]
     impl Sender for Broken {
+        fn node_name(&self) -> &'static str {
+            "n-0"
+        }
+
         fn is_answer_final(&self) -> bool {
             !matches!(self, Self::Forgets { is_answer_final: false })
         }

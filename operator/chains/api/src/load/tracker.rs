@@ -49,6 +49,10 @@ struct Flight {
     kind: Option<&'static str>,
     first_sent: Instant,
     delivery: Delivery,
+    /// The node that has created the transaction, which is never sent again.
+    holder: Option<Box<str>>,
+    /// How long it had waited when a fault ended that node.
+    stranded_after: Option<Duration>,
 }
 
 /// Whether any node has ever received a transfer.
@@ -65,7 +69,15 @@ enum Delivery {
 
 impl Flight {
     fn new(place: Place, sent: Instant, kind: Option<&'static str>) -> Self {
-        Self { place, sent, kind, first_sent: sent, delivery: Delivery::Assumed }
+        Self {
+            place,
+            sent,
+            kind,
+            first_sent: sent,
+            delivery: Delivery::Assumed,
+            holder: None,
+            stranded_after: None,
+        }
     }
 
     fn send_again(&mut self, now: Instant) {
@@ -162,18 +174,25 @@ impl Tracker {
         // A transfer whose nonce the chain has passed is final, even if this load's stream has not shown it.
         let waits = |flight: &&Flight| !self.is_passed(flight) && flight.delivery != Delivery::Unknown;
         let age_us = |sent: Instant| now.saturating_duration_since(sent).as_micros() as u64;
+        let mut stranded = state.counters.stranded_and_lost.clone();
+        let mut pending = 0;
         for flight in state.flights.values().filter(waits) {
-            waiting.record(age_us(flight.sent), 1);
+            pending += 1;
+            match flight.stranded_after {
+                Some(waited) => stranded.record(waited.as_micros() as u64, 1),
+                None => waiting.record(age_us(flight.sent), 1),
+            }
         }
         let mut open_calls = LatencyHistogram::default();
         for sent in state.open_calls.values() {
             open_calls.record(age_us(*sent), 1);
         }
         LoadReport {
-            transactions: state.counters.transactions(offered, waiting.total() + open_calls.total()),
+            transactions: state.counters.transactions(offered, pending + open_calls.total()),
             signing_ahead_seconds,
             signing_seconds: signing_seconds + self.signing_micros.load(Ordering::Relaxed) as f64 / 1e6,
             waiting,
+            stranded,
             open_calls,
             unread_ms: state.unread_since.map_or(0, |since| age_us(since) / 1_000),
             committed_by_height: state.committed_by_height.iter().copied().collect(),
@@ -238,8 +257,8 @@ impl Tracker {
     }
 
     /// Records the transaction id with which the node answered a call. The transaction's block may have
-    /// arrived already.
-    pub fn sent(&self, call: Call, id: Id) {
+    /// arrived already. `holder` is the node, if it may lose the transaction when it is stopped.
+    pub fn sent(&self, call: Call, id: Id, holder: Option<&str>) {
         let mut state = self.state.lock();
         let Some(sent) = state.open_calls.remove(&call) else { return };
         state.counters.accepted += 1;
@@ -253,7 +272,18 @@ impl Tracker {
             state.counters.commit(final_at - sent, since_start);
             state.counters.final_before_answer.record((final_at - sent).as_micros() as u64, 1);
         } else {
-            state.flights.entry(id).or_insert(Flight::new(Place::After(self.height()), sent, None));
+            let flight = Flight::new(Place::After(self.height()), sent, None);
+            state.flights.entry(id).or_insert(Flight { holder: holder.map(Box::from), ..flight });
+        }
+    }
+
+    /// See [`LoadGenerator::strand`](super::LoadGenerator::strand).
+    pub fn strand(&self, nodes: &[String], max_age: Duration) {
+        for flight in self.state.lock().flights.values_mut() {
+            let age = flight.sent.elapsed();
+            if age <= max_age && nodes.iter().any(|node| flight.holder.as_deref() == Some(node)) {
+                flight.stranded_after.get_or_insert(age);
+            }
         }
     }
 
@@ -362,7 +392,7 @@ impl Tracker {
             let is_lost = is_late
                 && matches!(flight.place, Place::After(height) if self.height() > height + LOST_AFTER_BLOCKS);
             if is_lost {
-                counters.lose(now - flight.sent);
+                counters.lose(now - flight.sent, flight.stranded_after);
             }
             !(is_lost || is_late && self.is_passed(flight))
         });
@@ -388,15 +418,38 @@ mod tests {
         let source =
             LoadSource::Sent { senders: Vec::new(), followed: Vec::new(), accounts: 1, is_checked: false };
         let tracker = Tracker::new(&source, Finals::default());
-        tracker.sent(tracker.calling(Instant::now()), Id([1; 32]));
+        tracker.sent(tracker.calling(Instant::now()), Id([1; 32]), None);
         tracker.height.store(LOST_AFTER_BLOCKS + 1, Ordering::Relaxed);
         tokio::time::advance(LATE).await;
-        tracker.sent(tracker.calling(Instant::now()), Id([2; 32]));
+        tracker.sent(tracker.calling(Instant::now()), Id([2; 32]), None);
         tracker.forget_late();
         let report = tracker.report(2, LATE);
         let counts = report.transactions;
         assert_eq!((counts.lost, counts.pending, counts.not_sent, report.not_sent()), (1, 1, 0, 0));
         assert_eq!(report.lost.at_least_ms(60_000).total(), 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_the_young_transactions_of_a_stopped_node_are_stranded_until_they_are_final() {
+        let source =
+            LoadSource::Sent { senders: Vec::new(), followed: Vec::new(), accounts: 1, is_checked: false };
+        let tracker = Tracker::new(&source, Finals::default());
+        let send = |id, holder| tracker.sent(tracker.calling(Instant::now()), Id([id; 32]), holder);
+        send(1, Some("a"));
+        tokio::time::advance(Duration::from_secs(2)).await;
+        for (id, holder) in [(2, Some("a")), (3, Some("a")), (4, Some("b")), (5, None)] {
+            send(id, holder);
+        }
+        tracker.strand(&["a".to_owned()], Duration::from_secs(1));
+        let report = tracker.report(5, LATE);
+        assert_eq!((report.stranded.total(), report.waiting.total(), report.transactions.pending), (2, 3, 5));
+
+        tokio::time::advance(LATE).await;
+        tracker.block(&block(LOST_AFTER_BLOCKS + 1, vec![Id([2; 32])], Vec::new()), Instant::now());
+        tracker.forget_late();
+        let report = tracker.report(5, LATE);
+        assert_eq!((report.stranded.total(), report.lost.total(), report.transactions.lost), (1, 3, 4));
+        assert_eq!(report.latencies.at_least_ms(59_000).total(), 1, "a late one keeps its whole latency");
     }
 
     #[tokio::test(start_paused = true)]
@@ -406,10 +459,10 @@ mod tests {
         let tracker = Tracker::new(&source, Finals::default());
         let ids = [1, 2, 3].map(|byte| Id([byte; 32]));
         let calls = ids.map(|_| tracker.calling(Instant::now()));
-        tracker.sent(calls[0], ids[0]);
+        tracker.sent(calls[0], ids[0], None);
         tracker.block(&block(1, ids.into(), vec![0, 2]), Instant::now());
-        tracker.sent(calls[1], ids[1]);
-        tracker.sent(calls[2], ids[2]);
+        tracker.sent(calls[1], ids[1], None);
+        tracker.sent(calls[2], ids[2], None);
         let report = tracker.report(3, LATE);
         assert_eq!((report.committed, report.failed, report.latency.samples), (1, 2, 1));
     }
@@ -435,7 +488,7 @@ mod tests {
         let source =
             LoadSource::Sent { senders: Vec::new(), followed: Vec::new(), accounts: 1, is_checked: false };
         let tracker = Tracker::new(&source, Finals::default());
-        tracker.sent(tracker.calling(Instant::now()), Id([1; 32]));
+        tracker.sent(tracker.calling(Instant::now()), Id([1; 32]), None);
         for height in 1..=COUNTED_HEIGHTS as u64 + 1 {
             let ids = if height == 3 { vec![Id([1; 32])] } else { Vec::new() };
             tracker.block(&block(height, ids, Vec::new()), Instant::now());

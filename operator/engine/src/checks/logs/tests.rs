@@ -29,6 +29,23 @@ fn a_line_is_matched_whole_and_as_a_user_sees_it() {
 }
 
 #[test]
+fn the_first_start_is_searched_only_if_the_pattern_covers_it() {
+    let opened = |covers_first_start, beginning: &[u8], is_partial| {
+        let log = scanned("ERROR", &[]);
+        log.0.lock().patterns[0].covers_first_start = covers_first_start;
+        log.opened(Some(beginning), is_partial);
+        log.text(b"OR late\n");
+        let found = first(&log);
+        let scan = log.0.lock();
+        (found, scan.patterns[0].doubt(&scan))
+    };
+    assert_eq!(opened(true, b"up\nERROR early\nup\n", false), (Some("ERROR early".to_owned()), None));
+    assert_eq!(opened(true, b"up\nERR", false), (Some("ERROR late".to_owned()), None));
+    assert_eq!(opened(true, b"up\n", true), (None, Some(START_UNREAD)));
+    assert_eq!(opened(false, b"ERROR early\n", true), (None, None));
+}
+
+#[test]
 fn one_process_does_not_speak_for_another() {
     let log = scanned("up", &[b"[sidecar app] starts\n"]);
     assert!(log.0.lock().is_mute());
@@ -87,7 +104,7 @@ fn a_log_is_incomplete_if_tail_restarts_during_the_run() {
     let log = scanned("ERROR", &[]);
     let doubt = || {
         let scan = log.0.lock();
-        scan.patterns[0].doubt(scan.replay)
+        scan.patterns[0].doubt(&scan)
     };
     log.opened(Some(restart.as_bytes()), false);
     assert_eq!(doubt(), None);

@@ -55,7 +55,7 @@ impl Inspector for Nodes {
         nodes.iter().map(|node| check(&self.0).answer(*node, now_ms())).collect()
     }
 
-    async fn evaluate_check(&self, _: &str, node: usize, _: u64) -> Answer {
+    async fn evaluate_check(&self, _: &str, node: usize, _: usize, _: u64) -> Answer {
         check(&self.0).answer(node, now_ms())
     }
 

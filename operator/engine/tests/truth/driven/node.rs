@@ -282,6 +282,10 @@ impl Submitter for Client {
 
 #[async_trait]
 impl Sender for Client {
+    fn node_name(&self) -> &str {
+        &self.name
+    }
+
     async fn send(&self, _: usize) -> Result<Id, ClientError> {
         let sent_ms = now_ms();
         let transfer = self.call(|chain| chain.make_transfer(self.index, sent_ms, now_ms())).await?;

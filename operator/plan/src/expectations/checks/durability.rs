@@ -1,4 +1,5 @@
 //! `durability`: each transaction that the load saw final is in each honest node's final chain, exactly once.
+//! A chain without replay protection may have it more often.
 
 use netsplit_spec::checks::MAX_DURABLE;
 use serde::{Deserialize, Serialize};
@@ -43,7 +44,9 @@ impl Durability {
             let text = format!("the blocks of {} could not be read: {why}", name(chain));
             Some(Finding::Lacks(Problem::new(Reason::BlocksNotRead, text).on_nodes([name(chain)])))
         };
-        let whole = recount.chains.iter().filter(|chain| chain.found == Found::EachOnce).count();
+        let with = |found: Found| recount.chains.iter().filter(|chain| chain.found == found).count();
+        let whole = with(Found::EachOnce) + with(Found::Each);
+        let once = if with(Found::Each) == 0 { "once" } else { "at least once" };
         let found = recount.chains.iter().find_map(broken).or_else(|| recount.chains.iter().find_map(unread));
         Some(match found {
             Some(found) => found,
@@ -71,7 +74,7 @@ impl Durability {
                     String::new()
                 };
                 Finding::Met {
-                    detail: format!("{reported}, each once on {}{excused}{rest}", counted(whole, "node")),
+                    detail: format!("{reported}, each {once} on {}{excused}{rest}", counted(whole, "node")),
                     measured_ms: None,
                 }
             }

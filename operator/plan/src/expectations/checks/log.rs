@@ -160,6 +160,9 @@ fn see_forbidden(record: &Record<'_>, reads: &[&LogRead]) -> Option<Finding> {
 }
 
 fn logged(record: &Record<'_>, node: NodeIndex, line: &LogLine) -> String {
-    let at = seconds(line.at_ms.saturating_sub(record.started_ms));
+    let at = match line.at_ms {
+        0 => "its first start".to_owned(),
+        at_ms => seconds(at_ms.saturating_sub(record.started_ms)),
+    };
     format!("{} logged at {at}: {}", record.nodes.name(node), line.text)
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{FailingDisk, NodeState, Suspension};
 use crate::experiment::{
-    ExitStatus,
+    ExitStatus, Problem, Reason,
     exits::{self, ExitCause, ExitObserved, ProcessExit},
     log::Log,
     observed::NodeObserved,
@@ -77,6 +77,20 @@ impl NodeState {
             self.ended = Some(Ended::AsAsked);
         }
         self.exited_at_ms = self.exit.as_ref().map(|earlier| earlier.at_ms);
+    }
+
+    /// Returns the problem for a shutdown that was not graceful, because a process had to be killed.
+    pub fn overdue_shutdown(&self) -> Option<Problem> {
+        let exit = self.overdue_process.as_ref().filter(|_| self.is_honest())?;
+        let text = format!(
+            "{} did not shut down gracefully: {} still ran at the end of the grace period, and got SIGKILL. Raise the \
+             Chain's `gracePeriod` if it is only slow, and otherwise look for a hang in its log",
+            self.name,
+            exit.name()
+        );
+        let mut problem = Problem::new(Reason::FaultNotProven, text).on_nodes([&self.name]);
+        problem.facts.process = Some(exit.process.clone());
+        Some(problem)
     }
 
     /// Returns whether a fault has released the node, and its new process has exited by itself.
@@ -222,6 +236,10 @@ impl NodeState {
             for new in new_exits {
                 self.excused_exits.add(&new.exit);
             }
+        }
+        if self.overdue_process.is_none() && !suspension.may_hang {
+            let mut exits = new_exits.iter().map(|new| &new.exit);
+            self.overdue_process = exits.find(|exit| exit.cause == ExitCause::GraceExpired).cloned();
         }
         let unknown = || restarted.then(|| ExitStatus::Other("it was started again".to_owned()));
         let ending = seen.ending.clone().filter(|_| !seen.up).or_else(unknown);

@@ -3,6 +3,7 @@ use super::*;
 const BOUNDS: Bounds =
     Bounds { chain_head: 0, chain_final: 0, depth: 0, block_interval_ms: 1_000, has_witness: false };
 const FREE: Suspension = Suspension {
+    may_hang: false,
     failing_disk: None,
     is_signalled: false,
     is_suspended: false,

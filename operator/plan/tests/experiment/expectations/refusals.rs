@@ -36,6 +36,26 @@ fn a_node_may_refuse_transfers_during_its_fault_and_for_five_seconds_after_it() 
 }
 
 #[test]
+fn transfers_that_a_killed_node_had_accepted_are_excused_unless_they_were_late_already() {
+    let valid = experiment("faults: [{at: 6s, for: 1s, kill: [full-0]}]\n  expect: [{latency: {p99: 1s}}]");
+    let of = |since_ms: u64, waited_ms: u64, count| {
+        let World { edit: add_load, .. } = loaded(|_, _, _| ());
+        let world = edited(move |now, observed| {
+            add_load(now, observed);
+            if now >= since_ms {
+                observed.stranded.record(waited_ms * 1_000, count);
+            }
+        });
+        said_with(world, &valid, 0)
+    };
+    let excused = of(6_200, 50, 10);
+    assert!(excused.starts_with("Passed") && excused.contains("10 more were accepted by nodes"), "{excused}");
+    assert!(of(6_200, 800, 10).starts_with("Invalid LoadNotSent"), "{}", of(6_200, 800, 10));
+    assert!(of(6_200, 50, 1_000).starts_with("Invalid LoadNotSent"), "{}", of(6_200, 50, 1_000));
+    assert!(of(0, 800, 10).starts_with("Passed"), "those of an earlier run");
+}
+
+#[test]
 fn a_short_settle_does_not_hide_refusals_that_outlast_the_fault() {
     let valid = experiment("faults: [{at: 5s, for: 1s, kill: [full-0]}]\n  expect: [{latency: {p99: 1s}}]");
     let until = |to_ms| said_with(refusing("full-0", 6_000, to_ms), &valid, 0);
