@@ -6,6 +6,7 @@ use netsplit_plan::experiment::last_error;
 
 pub use any_build::may_be_one_crash;
 pub(crate) use any_build::messages_in_any_build;
+use any_build::steady_path;
 
 /// The text that precedes the source location of a Rust panic.
 const RUST_PANIC: &str = "panicked at ";
@@ -14,6 +15,10 @@ const EYRE_PANIC: &str = "The application panicked";
 const EYRE_FIELDS: [&str; 2] = ["Message: ", "Location: "];
 /// Texts that begin a crash message, even if a stack trace follows it.
 const MARKS: [&str; 4] = ["panic: ", "fatal error: ", "FATAL", "Assertion"];
+/// The packages whose functions raise a Go panic on behalf of their caller.
+const GO_RUNTIME: [&str; 4] = ["runtime.", "internal/", "sync.", "log."];
+/// The text between the message of a Go panic and its function.
+const IN_FUNCTION: &str = " | in ";
 /// The line between a Rust program's error and its causes.
 const CAUSES: &str = "Caused by:";
 /// The keys under which a log in JSON has the message and the error.
@@ -32,7 +37,21 @@ fn panic_place(line: &str) -> Option<&str> {
 /// relays the log may have appended text to the line.
 fn go_function(line: &str) -> Option<&str> {
     let function = line.rsplit_once(')')?.0.rsplit_once('(')?.0.split_whitespace().next_back()?;
-    (function.contains('.') && !function.starts_with("runtime.")).then_some(function)
+    (function.contains('.') && !GO_RUNTIME.iter().any(|start| function.starts_with(start)))
+        .then_some(function)
+}
+
+/// Returns the function of the Go panic with which `lines` begins, in a form that is the same in every build. Go's
+/// runtime uses the same few texts for many bugs.
+fn panicking_function(lines: &[String]) -> Option<String> {
+    let function = go_function(panic_text(lines).last()?)?;
+    // The compiler numbers the closures of a function.
+    Some(steady_path(function.trim_end_matches(|one: char| one.is_ascii_digit() || one == '.')))
+}
+
+/// Splits the [`message`] of a Go panic into its text and the part that names its function.
+pub(crate) fn split_function(message: &str) -> Option<(&str, &str)> {
+    Some(message.split_at(message.rfind(IN_FUNCTION)?))
 }
 
 /// If `lines` begins with a panic, returns the following lines that distinguish it from other panics. Lines
@@ -94,8 +113,10 @@ pub(crate) fn message(lines: &[String]) -> Option<String> {
         return Some(format!("{RUST_PANIC}{place}"));
     }
     let cause = cause(lines)?;
-    let line = lines.iter().find(|line| line.ends_with(cause))?;
-    without_numbers(json_message(line).as_deref().unwrap_or(cause).split_whitespace())
+    let first = lines.iter().position(|line| line.ends_with(cause))?;
+    let text = without_numbers(json_message(&lines[first]).as_deref().unwrap_or(cause).split_whitespace())?;
+    let function = panicking_function(&lines[first..]).map_or_default(|name| format!("{IN_FUNCTION}{name}"));
+    Some(text + &function)
 }
 
 fn json_message(line: &str) -> Option<String> {
@@ -195,6 +216,11 @@ mod tests {
             (
                 "Error: failed to load: no store\nfailed to load: no store",
                 Some("Error: failed to load: no store"),
+            ),
+            (
+                "panic: nil map\ngoroutine 7 [running]:\npanic({0x1, 0x2})\n\tpanic.go:7\nsync.(*M).Do(0x0)\n\tm.go:1\n\
+                 a.org/b/v2/db.(*DB).Load.func2(0x0)\n\tdb.go:41 +0x2c\nmain.main()",
+                Some("panic: nil map | in a.org/b/db.(*DB).Load.func"),
             ),
             ("INFO peers:\n- none", None),
             ("4:10PM INF TRANSFERRED", None),

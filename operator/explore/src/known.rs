@@ -4,7 +4,7 @@ use netsplit_plan::experiment::Reason;
 use netsplit_spec::CrashPhase;
 use serde::{Deserialize, Serialize};
 
-use crate::{Case, Failure, points::folder_of};
+use crate::{Case, Failure, crash, points::folder_of};
 
 /// What identifies a failure from one search to the next. In an entry of `--known`, `*` stands for any text.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -62,6 +62,14 @@ impl Signature {
     pub fn accepts(&self, failure: &Self) -> bool {
         let mut fields = self.fields().into_iter().zip(failure.fields());
         self.reason == failure.reason && fields.all(|(pattern, text)| matches(pattern, text))
+    }
+
+    /// Returns this entry with the function of a Go panic, if only that keeps it from accepting the failure.
+    pub(crate) fn replacement_for(&self, failure: &Self) -> Option<Self> {
+        let (text, function) = crash::split_function(failure.message.as_deref()?)?;
+        let plain = Self { message: Some(text.to_owned()), ..failure.clone() };
+        let message = Some(format!("{}{function}", self.message.as_ref()?));
+        (self.accepts(&plain) && !self.accepts(failure)).then(|| Self { message, ..self.clone() })
     }
 
     pub(crate) fn has_place_of(&self, other: &Self) -> bool {
@@ -122,6 +130,27 @@ mod tests {
         {
             assert!(!matches(pattern, text), "{pattern}");
         }
+    }
+
+    #[test]
+    fn an_entry_without_a_function_accepts_no_go_panic_and_has_a_replacement() {
+        let with = |message: &str| Signature {
+            reason: "NodeExited".to_owned(),
+            message: Some(message.to_owned()),
+            check: None,
+            phase: None,
+            folder: None,
+        };
+        let [one, other] = ["a.Load", "b.Save"].map(|function| {
+            let log = ["panic: nil pointer", "goroutine 1 [running]:", &format!("{function}(0x0)")];
+            with(&crash::message(&log.map(str::to_owned)).unwrap())
+        });
+        for old in [with("panic: nil pointer"), with("*nil pointer")] {
+            let new = old.replacement_for(&one).unwrap();
+            assert!(!old.accepts(&one) && new.accepts(&one) && !new.accepts(&other), "{new}");
+            assert_eq!(new.replacement_for(&other), None);
+        }
+        assert_eq!(with("panic: closed").replacement_for(&one), None);
     }
 
     #[test]

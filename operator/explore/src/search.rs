@@ -133,6 +133,9 @@ struct Round {
     /// The number of consecutive experiments whose testnet did not start. Each of them stays undecided.
     #[serde(default)]
     failed_starts: u32,
+    /// Whether a run with a fault of the search's kinds has passed or failed. A survey has none.
+    #[serde(default)]
+    has_judged_fault: bool,
     is_over: bool,
 }
 
@@ -205,6 +208,16 @@ impl Search {
         self.live.known.iter().map(move |entry| (entry, has_matched(entry)))
     }
 
+    /// Returns the entries of `--known` that lack only the function of a Go panic that was found, each with the entry
+    /// that accepts this panic.
+    pub fn replacements(&self) -> impl Iterator<Item = (&Signature, Signature)> {
+        self.live.known.iter().flat_map(|old| {
+            let seen = self.found().flat_map(|finding| &finding.signatures);
+            let new: BTreeSet<Signature> = seen.filter_map(|own| old.replacement_for(own)).collect();
+            new.into_iter().map(move |new| (old, new))
+        })
+    }
+
     fn is_known(&self, failure: &Failure, case: &Case) -> bool {
         let own = Signature::of(failure, case);
         self.live.known.iter().any(|entry| entry.accepts(&own))
@@ -249,8 +262,15 @@ impl Search {
         self.required.iter().copied().filter(|kind| self.pairs.lacks(*kind))
     }
 
+    /// Returns whether this round has generated no run whose faults were judged. Earlier rounds do not count, because
+    /// they may have run other programs.
+    pub fn lacks_judged_fault(&self) -> bool {
+        self.given.is_none() && !self.round.has_judged_fault
+    }
+
     /// Returns the exit code of the search. A search without findings still does not pass if it was stopped
-    /// early, if most of its runs were Invalid, if a kind is [missing](Self::missing_kinds), or if an experiment
+    /// early, if most of its runs were Invalid, if it has judged no fault,
+    /// if a kind is [missing](Self::missing_kinds), or if an experiment
     /// is [undecided](Self::undecided).
     pub fn exit_code(&self) -> ExitCode {
         if self.found().next().is_some() || self.unlisted > 0 {
@@ -311,7 +331,11 @@ impl Search {
         let standing = untested.as_ref().map_or_else(|| Standing::of(trial), |untested| untested.standing);
         self.record_point_run(generator, &job, trial, standing, run);
         let Some(Untested { reason, why, .. }) = untested else {
-            return (self.record(job, trial, run.lasted, testnet), None);
+            // A known check can fail before the first fault.
+            let may_count = self.round.has_judged_fault || run.has_had_fault();
+            let events = self.record(job, trial, run.lasted, testnet);
+            self.round.has_judged_fault &= may_count;
+            return (events, None);
         };
         let is_unsuitable = standing == Standing::Unsuitable;
         self.counts.unsuitable += u32::from(is_unsuitable);
@@ -421,6 +445,7 @@ impl Search {
         let counts = &self.round.counts;
         let least_runs = if self.given.is_some() { RUNS } else { 1 };
         counts.judged() < least_runs
+            || self.lacks_judged_fault()
             || self.missing_kinds().next().is_some()
             || [counts, &self.counts].iter().any(|counts| counts.unexcused() > counts.judged())
     }
@@ -507,6 +532,7 @@ impl Search {
         self.round.counts.count(trial);
         if trial.is_judged() {
             self.pairs.count(kinds, 1);
+            self.round.has_judged_fault |= !kinds.is_empty();
         }
     }
 

@@ -1,5 +1,5 @@
 # These bugs of wasmd (docs/reference/findings.md) are in libraries that every Cosmos SDK chain uses.
-- {reason: NodeExited, message: "*pebble: closed", phase: "*", folder: "*"}
+- {reason: NodeExited, message: "*pebble: closed | in *", phase: "*", folder: "*"}
 - {reason: NodeExited, message: "*database entry point either missing or corrupted*", phase: first-start, folder: "data*"}
 - {reason: NodeExited, message: "*database entry point either missing or corrupted*", phase: join, folder: "data*"}
 - {reason: NodeExited, message: "*height mismatch*", phase: join, folder: "data/*"}

@@ -4,7 +4,7 @@
 //! identified by its file and its text instead.
 
 use super::{
-    RUST_PANIC, cause, eyre_panic, go_function, has_digit, panic_place, panic_text, without_numbers,
+    RUST_PANIC, cause, eyre_panic, has_digit, panic_place, panic_text, panicking_function, without_numbers,
 };
 
 /// The separator before each further part of a panic's text. `SOURCE_LINE` precedes the panic's line number.
@@ -69,15 +69,12 @@ fn rust_panic(lines: &[String]) -> Option<String> {
     Some(parts.concat())
 }
 
-/// Returns the message of a crash that is not a Rust panic. Go's runtime uses the same few texts for many
-/// bugs, so the message includes the function that panicked.
+/// Returns the message of a crash that is not a Rust panic. For Go, it includes the function that panicked.
 fn other_crash(lines: &[String]) -> Option<String> {
     let cause = cause(lines)?;
     let first = lines.iter().position(|line| line.ends_with(cause))?;
-    let function = panic_text(&lines[first..]).last().and_then(|frame| go_function(frame));
-    // The compiler numbers the closures of a function.
-    let function = function.map(|name| name.trim_end_matches(|one: char| one.is_ascii_digit() || one == '.'));
-    let parts: Vec<String> = [steady_words(cause)?].into_iter().chain(function.map(steady_path)).collect();
+    let parts: Vec<String> =
+        [steady_words(cause)?].into_iter().chain(panicking_function(&lines[first..])).collect();
     Some(parts.join(DETAILS))
 }
 
@@ -90,7 +87,7 @@ fn steady_words(line: &str) -> Option<String> {
 
 /// Removes the folders whose names contain a version, a hash or a number. A digit within a word, as in `p2p`,
 /// does not count as a number.
-fn steady_path(path: &str) -> String {
+pub(super) fn steady_path(path: &str) -> String {
     let is_changing = |part: &str| {
         let number = part.strip_prefix('v').unwrap_or(part);
         let is_hash = part.len() >= HASH_DIGITS && part.chars().all(|one| one.is_ascii_hexdigit());

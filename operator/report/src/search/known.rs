@@ -43,8 +43,10 @@ fn parse(text: &str) -> Result<Vec<Signature>, String> {
 }
 
 /// Returns a file with the entries that the search was given, followed by those that would accept its other findings.
+/// An entry that has a replacement is left out.
 pub(super) fn render(search: &Search) -> Result<String> {
     let mut entries: Vec<&Signature> = search.known_entries().map(|(entry, _)| entry).collect();
+    entries.retain(|entry| search.replacements().all(|(old, _)| old != *entry));
     let seen =
         search.findings.iter().filter(|one| one.stage != Stage::Dismissed).flat_map(|one| &one.signatures);
     let new: BTreeSet<&Signature> =
@@ -56,7 +58,19 @@ pub(super) fn render(search: &Search) -> Result<String> {
 
 /// Returns the entries that have matched no failure.
 pub(super) fn unmatched(search: &Search) -> impl Iterator<Item = &Signature> {
-    search.known_entries().filter(|(_, has_matched)| !has_matched).map(|(entry, _)| entry)
+    let entries = search.known_entries().filter(|(_, has_matched)| !has_matched).map(|(entry, _)| entry);
+    entries.filter(|entry| search.replacements().all(|(old, _)| old != *entry))
+}
+
+/// Says how to replace each entry that lacks the function of a Go panic.
+pub(super) fn replacements(search: &Search) -> impl Iterator<Item = String> {
+    search.replacements().map(|(old, new)| {
+        format!(
+            "this known entry names no function, so it does not accept a Go panic: {old}\n  \
+             if it means the following panic, replace it with:\n  - {}",
+            serde_json::json!(new)
+        )
+    })
 }
 
 #[cfg(test)]

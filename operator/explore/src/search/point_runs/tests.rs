@@ -155,6 +155,20 @@ fn each_point_is_tried_with_both_kinds_and_phases_and_folders_take_turns() {
 }
 
 #[test]
+fn a_round_in_which_only_a_survey_has_passed_does_not_pass() {
+    let World { generator, mut search, .. } = World::new(&[]).run(1, |_, _| Effect::Nothing).resumed();
+    let case = generator.preview(None).next().unwrap().case;
+    let job = |style, kinds: &[Kind]| {
+        Job::new(case.clone(), Purpose::Explore { style, kinds: kinds.iter().copied().collect() })
+    };
+    search.round.is_over = true;
+    search.record(job(Style::Survey, &[]), &Trial::Passed, RUN, generator.testnet());
+    assert_eq!(search.exit_code(), ExitCode::Invalid);
+    search.record(job(Style::Mix, &[Kind::Kill]), &Trial::Passed, RUN, generator.testnet());
+    assert_eq!(search.exit_code(), ExitCode::Passed);
+}
+
+#[test]
 fn slow_first_starts_are_all_tried_before_another_testnet_repeats_the_other_points() {
     let world = World { start: RUN * 20, ..World::new(&POINTS) }.run(20, |_, _| Effect::Nothing);
     let mut lives: Vec<_> = world.crashes().map(|(job, _)| job.life).collect();
