@@ -76,6 +76,18 @@ run_netsplit() { # COMMAND ARGUMENT...
     return $code
 }
 
+# Prints the arguments without the values that `--set` gives to fields that may be secret.
+shown() { # ARGUMENT...
+    local word words=()
+    for word in "$@"; do
+        if [[ $word =~ auth|env|files|parameters && $word =~ ^((--set=)?spec\.[^=]*)= ]]; then
+            word="${BASH_REMATCH[1]}=<secret>"
+        fi
+        words+=("$word")
+    done
+    echo "${words[*]}"
+}
+
 lines_of() { # INPUT
     tr -d '\r' <<<"$1" | grep -vE '^\s*(#|$)'
 }
@@ -95,13 +107,14 @@ worst=0 number=0 summaries=()
 for line in "${lines[@]}"; do
     # Split at spaces and nothing else: no shell reads what a workflow's author, or a pull request, has written.
     read -ra arguments <<<"$line"
+    line=$(shown "${arguments[@]}")
     command=run prefix=
     [ $number -lt ${#experiments[@]} ] || command=explore prefix='explore '
     file=${arguments[0]%/}
     file=${file##*/}
     # Numbered, since two lines may name one file. Artifacts refuse some characters in names.
     report=$((++number))-${prefix/ /-}$(tr -c 'A-Za-z0-9._\n-' _ <<<"${file%.*}")
-    echo "=== netsplit $command ${arguments[*]}"
+    echo "=== netsplit $command $line"
     code=0
     if [ -z "$cancelled" ]; then
         # A search would resume the one in its folder, and report the findings of an earlier build.
@@ -114,7 +127,7 @@ for line in "${lines[@]}"; do
     fi
     # Killed, or crashed: that proves nothing about the chain.
     [ $code -le 3 ] || code=3
-    [ $code = 0 ] || annotate "${verdicts[code]}: $prefix${arguments[*]}"
+    [ $code = 0 ] || annotate "${verdicts[code]}: $prefix$line"
     [ "${weights[code]}" -le "${weights[worst]}" ] || worst=$code
     # A suite has an index and a summary in place of one report, and a search has only the index.
     [ ! -e "$REPORTS/$report/summary.md" ] || summaries+=("$report")

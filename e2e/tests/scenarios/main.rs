@@ -26,6 +26,7 @@ mod node_faults;
 mod peers;
 mod ports;
 mod real_chains;
+mod secrets;
 mod setup;
 mod sidecars;
 mod soak;

@@ -9,11 +9,15 @@ use kube::{
     Api, ResourceExt as _,
     api::{DeleteParams, PostParams, Preconditions},
 };
+use netsplit_backend_kubernetes::Sources;
 use netsplit_controller::plain::MADE_BY;
 use netsplit_host::Usage;
-use netsplit_spec::{Declaration, crd};
+use netsplit_spec::{
+    Declaration,
+    crd::{self, SecretFields},
+};
 
-use super::api::Cluster;
+use super::{api::Cluster, secrets::hidden};
 
 /// The prefix of a reservation's annotation. The testnet's name follows it, and the value is the time.
 const RESERVED_FOR: &str = "reserved-for.netsplit.dev/";
@@ -40,14 +44,18 @@ impl Cluster {
 
     /// Creates the Chain object for a testnet, or replaces one that netsplit created. Running testnets keep their
     /// own copy, and are not affected.
-    pub async fn provide(&self, wanted: &Declaration, testnet: &str) -> Result<()> {
+    pub async fn provide(&self, wanted: &Declaration, testnet: &str, fields: &SecretFields) -> Result<()> {
         let name = &wanted.name;
         let explain = |error| self.explain(error, "cannot write the Chain");
         for _ in 0..ATTEMPTS {
-            let mut object = crd::Chain::of(wanted)?;
             let there = self.chains().get_opt(name).await.map_err(explain)?;
             let exists = there.is_some();
-            let is_same = there.iter().any(|it| it.read().is_ok_and(|it| it.digest() == wanted.digest()));
+            let current = there.as_ref().and_then(|it| it.read().ok());
+            let known = self.values_of(&current, Sources::Generated).await?;
+            let is_same =
+                crd::with_values(&current, &known)?.is_some_and(|it| it.digest() == wanted.digest());
+            let (stored, values) = hidden(wanted, name, fields, &known)?;
+            let mut object = crd::Chain::of(&stored)?;
             match there {
                 Some(there) if there.labels().contains_key(MADE_BY) => object.metadata = there.metadata,
                 Some(_) if is_same => return Ok(()),
@@ -63,12 +71,14 @@ impl Cluster {
             object.labels_mut().insert(MADE_BY.to_owned(), "run".to_owned());
             drop_expired_reservations(&mut object);
             object.annotations_mut().insert(reservation(testnet), Timestamp::now().to_string());
-            let written = if exists {
-                self.chains().replace(name, &PostParams::default(), &object).await
-            } else {
-                self.chains().create(&PostParams::default(), &object).await
+            let write = async {
+                if exists {
+                    self.chains().replace(name, &PostParams::default(), &object).await
+                } else {
+                    self.chains().create(&PostParams::default(), &object).await
+                }
             };
-            match written {
+            match self.write_with(&values, write).await? {
                 // Another command has created, changed or deleted it in the meantime.
                 Err(kube::Error::Api(status)) if status.code == 409 || (exists && status.code == 404) => {}
                 // A user who may not update the Chain can use it without a reservation.

@@ -39,17 +39,8 @@ struct Containers(BTreeMap<String, CommandContainer>);
 #[async_trait]
 impl CommandRunner for Containers {
     /// Quotes the template, because the arguments may contain keys, and the text goes into the status.
-    fn describe(&self, command: &CeremonyCommand) -> String {
-        let CeremonyCommand { template, folder, .. } = command;
-        if folder.as_os_str().is_empty() {
-            format!("`{template}`")
-        } else {
-            format!("`{template}` in the folder {}", folder.display())
-        }
-    }
-
     async fn run(&mut self, command: &CeremonyCommand, folder: &Path) -> io::Result<()> {
-        eprintln!("running {}", self.describe(command));
+        eprintln!("running {command}");
         let container = command.image.as_ref().and_then(|image| self.0.get_mut(image));
         let container = container.ok_or_else(|| io::Error::other("it has no image"))?;
         container.run(folder, &command.words, &command.environment).await

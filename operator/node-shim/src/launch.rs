@@ -338,15 +338,15 @@ impl Launch {
     ) -> Result<(), LaunchError> {
         let mut container = sidecar.and_then(Container::of);
         interposition::settle().map_err(|error| format!("cannot start `init`: {error}"))?;
-        for words in commands {
+        for (step, words) in (1..).zip(commands) {
             let command = self.command_line(words, folder, sidecar);
             let status = match &mut container {
                 Some(container) => container.run(&command)?,
                 None => command.build()?.status().map_err(|error| not_started(&words[0], &error))?,
             };
             if !status.success() {
-                // `compare` identifies this failure by its text, also in the reports of earlier releases.
-                return Err(format!("`{}` of `init` has failed ({status})", words.join(" ")).into());
+                // The arguments may be secret. `compare` identifies this failure by its text.
+                return Err(format!("step {step} (`{}`) of `init` has failed ({status})", words[0]).into());
             }
         }
         Ok(())

@@ -20,6 +20,7 @@
 //! * `containers.rs` runs a sidecar in a container of its own.
 //! * `image_root.rs` runs processes inside an image on one machine.
 //! * `interposition.rs` attaches processes to their seccomp listener, and cuts the power, for both backends.
+//! * `host_variables.rs` lists the variables of the host that a node gets on one machine.
 //! * `exits.rs` decides which exit is a crash.
 //! * `subreaper.rs` runs a user's script, inside a node or on the host.
 //! * `patches.rs` decides when a file is patched after `init`.
@@ -34,6 +35,7 @@ pub mod exits;
 mod fault;
 pub mod frame;
 mod home;
+pub mod host_variables;
 pub mod image_root;
 pub mod interposition;
 pub mod join;

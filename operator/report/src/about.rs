@@ -1,12 +1,14 @@
 //! The metadata that makes a report self-contained: when the run started, which version and spec it used, and
 //! how to repeat it.
 
-use std::{fmt::Write as _, path::PathBuf};
+use std::{fmt::Write as _, fs, path::PathBuf};
 
 use anyhow::{Context as _, Result};
 use jiff::Timestamp;
 use netsplit_host::shell::quoted;
-use netsplit_spec::{API_VERSION, Experiment, Matrix, MatrixRow, Testnet};
+use netsplit_spec::{
+    API_VERSION, Experiment, Matrix, MatrixRow, Origin, Override, Testnet, secrets::Secrets,
+};
 use serde::Serialize;
 use serde_json::json;
 
@@ -33,11 +35,11 @@ pub struct About {
     /// absent if the run ended before its testnet was known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seed: Option<String>,
-    /// The command line of this run.
+    /// The command line of this run, without the values of secrets.
     pub command: String,
     /// The command that repeats the run when it is run in the report's folder.
     pub repeat: String,
-    /// The testnet and the experiment as they were read, in YAML.
+    /// The testnet and the experiment as they were read, in YAML, with masks in place of secrets.
     pub spec: String,
     /// The CSV table of links to which `spec` refers, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -56,7 +58,7 @@ impl About {
         let mut testnet = testnet.cloned();
         let table = testnet.as_mut().and_then(take_long_matrix);
         let mut spec = String::new();
-        // Otherwise the repeated run would use the host's programs wherever they are installed.
+        // Otherwise the repeated run would use the host's programs wherever that variable is `never`.
         let images =
             if testnet.as_ref().is_some_and(|it| it.in_images) { "NETSPLIT_IMAGES=always " } else { "" };
         let program = format!("{images}{program}");
@@ -65,15 +67,18 @@ impl About {
         if let Some(folder) = programs_folder(experiment, testnet.as_ref()) {
             repeat =
                 format!("(cd {} && {program} run -) < {FOLDER}/{SPEC}", quoted(&folder.to_string_lossy()));
-            spec = format!("{ELSEWHERE} In the report's:\n#   {repeat}\n");
+            // A line break in the folder's name would end the comment.
+            spec =
+                format!("{ELSEWHERE} In the report's:\n#   {}\n", repeat.replace(char::is_control, "\n#   "));
         }
         spec += &yaml_of(testnet.as_ref(), std::slice::from_ref(experiment))?;
-        let arguments = std::env::args_os().skip(1).map(|word| quoted(&word.to_string_lossy()));
+        let arguments = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
+        let command = Masker::of(testnet.as_ref(), std::slice::from_ref(experiment)).command(arguments);
         Ok(Self {
             version: format!("netsplit {}", netsplit_version::TEXT),
             started_at: (started_ms > 0).then(|| instant(started_ms)),
             seed: testnet.map(|testnet| testnet.seed().to_string()),
-            command: ["netsplit".to_owned()].into_iter().chain(arguments).collect::<Vec<_>>().join(" "),
+            command,
             repeat,
             spec,
             table,
@@ -90,13 +95,15 @@ pub fn renamed(spec: &str, name: &str) -> String {
     format!("{ELSEWHERE} Here:\n{}", rest.replacen(&format!("< {FOLDER}/{SPEC}"), &format!("< {name}"), 1))
 }
 
-/// Returns a YAML file with these experiments, their testnet and its Chains.
+/// Returns a YAML file with these experiments, their testnet and its Chains. Each secret is replaced by a mask, which
+/// refers to the original if that is in a file.
 pub fn yaml_of(testnet: Option<&Testnet>, experiments: &[Experiment]) -> Result<String> {
+    let masker = Masker::of(testnet, experiments);
     let chains = testnet.into_iter().flat_map(Testnet::chain_copies);
-    let chains = chains.map(|chain| document("Chain", &chain.name, chain));
-    let testnet = testnet.map(|testnet| document("Testnet", &testnet.name, testnet));
+    let chains = chains.map(|chain| masker.document("Chain", &chain.name, chain));
+    let testnet = testnet.map(|testnet| masker.document("Testnet", &testnet.name, testnet));
     let experiments =
-        experiments.iter().map(|experiment| document("Experiment", &experiment.name, experiment));
+        experiments.iter().map(|experiment| masker.document("Experiment", &experiment.name, experiment));
     let documents: Vec<String> = chains.chain(testnet).chain(experiments).collect::<Result<_>>()?;
     Ok(documents.join("---\n"))
 }
@@ -123,11 +130,40 @@ pub fn time_of_day(unix_ms: u64) -> String {
     timestamp(unix_ms).strftime("%H:%M:%S%.3f").to_string()
 }
 
-fn document(kind: &str, name: &str, fields: &impl Serialize) -> Result<String> {
-    let spec = netsplit_spec::spec_of(fields).context("cannot write the spec")?;
-    let document =
-        json!({ "apiVersion": API_VERSION, "kind": kind, "metadata": { "name": name }, "spec": spec });
-    serde_saphyr::to_string(&document).context("cannot write the spec as YAML")
+/// Writes the inputs of a run without their secrets.
+struct Masker<'a> {
+    secrets: Secrets,
+    origins: Vec<&'a Origin>,
+}
+
+impl<'a> Masker<'a> {
+    fn of(testnet: Option<&'a Testnet>, experiments: &'a [Experiment]) -> Self {
+        let of_chains = testnet.into_iter().flat_map(Testnet::chain_copies).map(|chain| &chain.origin);
+        let of_experiments = experiments.iter().map(|experiment| &experiment.origin);
+        Self {
+            secrets: testnet.map_or_default(Secrets::of),
+            origins: of_chains.chain(testnet.map(|testnet| &testnet.origin)).chain(of_experiments).collect(),
+        }
+    }
+
+    fn document(&self, kind: &str, name: &str, fields: &impl Serialize) -> Result<String> {
+        let mut spec = netsplit_spec::spec_of(fields).context("cannot write the spec")?;
+        // Standard input and pipes cannot be read again.
+        let locate = |file: &str| fs::canonicalize(file).ok().filter(|path| path.is_file());
+        self.secrets.mask_with_references(&mut spec, &self.origins, &locate);
+        let document =
+            json!({ "apiVersion": API_VERSION, "kind": kind, "metadata": { "name": name }, "spec": spec });
+        serde_saphyr::to_string(&document).context("cannot write the spec as YAML")
+    }
+
+    fn command(&self, arguments: impl Iterator<Item = String>) -> String {
+        let shown = |word: String| {
+            let option = if word.starts_with("--set=") { "--set=" } else { "" };
+            let one = word[option.len()..].parse::<Override>();
+            quoted(&one.map_or(word, |one| format!("{option}{}", self.secrets.shown(&one, &self.origins))))
+        };
+        ["netsplit".to_owned()].into_iter().chain(arguments.map(shown)).collect::<Vec<_>>().join(" ")
+    }
 }
 
 /// Replaces a long link matrix with a reference to the file [`TABLE`], and returns the content of that file.
@@ -159,7 +195,7 @@ fn csv(rows: &[MatrixRow]) -> String {
 
 #[cfg(test)]
 pub mod tests {
-    use std::{fs, path::Path};
+    use std::path::Path;
 
     use netsplit_engine::outcome::sample;
     use netsplit_spec::Document;
@@ -181,11 +217,12 @@ pub mod tests {
     fn read(file: &Path) -> Vec<Document> {
         let text = fs::read_to_string(file).unwrap();
         let named = |name: String| {
-            let text = Ok(fs::read_to_string(file.with_file_name(&name)).unwrap());
-            (name.clone(), netsplit_spec::NamedFile { path: name, text })
+            let path = file.with_file_name(&name);
+            let text = Ok(fs::read_to_string(&path).unwrap());
+            (name, netsplit_spec::NamedFile { path: path.display().to_string(), text })
         };
         let files = netsplit_spec::named_files(&text).into_iter().map(named).collect();
-        netsplit_spec::parse_with(&text, "", &files, &[]).unwrap()
+        netsplit_spec::parse_with(&text, &file.display().to_string(), &files, &[]).unwrap()
     }
 
     /// Writes a report for each experiment in the file, and checks that its spec parses to the same
@@ -217,6 +254,44 @@ pub mod tests {
         examples
             .chain([here.join("../cli/tests/output/every-fault.yaml")])
             .for_each(|file| assert_repeats(&file));
+    }
+
+    #[test]
+    fn no_file_of_a_report_has_a_secret_and_its_spec_refers_to_the_originals() {
+        let dir = tempfile::tempdir().unwrap();
+        let head = "apiVersion: netsplit.dev/v1alpha1\nmetadata: {name: t}\nkind:";
+        let text = format!(
+            "{head} Chain\nspec: {{command: node, height: get('/'), block: {{id: height}}, auth: 'me:HIDDEN', \
+             files: {{key.pem: {{from: key.pem, secret: true}}}}}}\n---\n\
+             {head} Testnet\nspec: {{blockTime: 1s, chain: {{name: t}}, \
+             nodes: [{{name: v, env: {{API_TOKEN: HIDDEN}}}}]}}\n---\n\
+             {head} Experiment\nspec: {{testnet: t, expect: [agreement], \
+             faults: [{{at: 1s, upgrade: [v], to: {{env: {{API_TOKEN: HIDDEN2}}}}}}]}}"
+        );
+        let file =
+            dir.path().join("a folder with a long name, whose path does not fit into one line of YAML");
+        fs::create_dir(&file).unwrap();
+        let file = file.join("t.yaml");
+        fs::write(file.with_file_name("key.pem"), "HIDDEN\nKEY\n").unwrap();
+        fs::write(&file, text).unwrap();
+        assert_repeats(&file);
+
+        let [_, Document::Testnet(testnet), Document::Experiment(experiment)] = &read(&file)[..] else {
+            panic!()
+        };
+        let about = About::of("netsplit", 1, experiment, Some(testnet)).unwrap();
+        let report = dir.path().join("report");
+        crate::prepare(&report, &[]).unwrap();
+        crate::write(&report, &sample::failed(), &about, &[]).unwrap();
+        for name in ["report.html", "report.json", "junit.xml", "repeat/spec.yaml"] {
+            assert!(!fs::read_to_string(report.join(name)).unwrap().contains("HIDDEN"), "{name}");
+        }
+        let words = ["run", "--set", "spec.auth=a:b", "--set=spec.env.A_KEY=c", "--set", "spec.seed=1"];
+        let command = Masker::of(Some(testnet), &[]).command(words.map(str::to_owned).into_iter());
+        assert_eq!(
+            command.replace('\'', ""),
+            "netsplit run --set spec.auth=<secret> --set=spec.env.A_KEY=<secret> --set spec.seed=1"
+        );
     }
 
     #[test]

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::crd::SecretRef;
 use crate::read::document::{Item, field, found_items};
+use crate::secrets::originals;
 use crate::tree::{self, Node, Value};
 use crate::{Overrides, characters};
 
@@ -82,7 +84,8 @@ fn documents(text: &str, overrides: &Overrides) -> Vec<Node> {
     roots.iter().flat_map(found_items).map(document).collect()
 }
 
-/// Returns the file of a testnet's matrix, and the files that a chain, a group or a parameter names in `from`.
+/// Returns the file of a testnet's matrix, the files that a chain, a group or a parameter names in `from`, and the
+/// originals of masked secrets.
 fn files_of(document: &Node) -> Vec<String> {
     let Some(spec) = field(document, "spec") else { return Vec::new() };
     let matrix = field(spec, "links").and_then(|links| field(links, "matrix"));
@@ -94,7 +97,8 @@ fn files_of(document: &Node) -> Vec<String> {
         _ => &[],
     });
     let given = files.filter_map(|file| field(&file.value, "from"));
-    matrix.into_iter().chain(given).filter_map(scalar).collect()
+    let named = matrix.into_iter().chain(given).filter_map(scalar);
+    named.filter(|name| SecretRef::parse(name).is_none()).chain(originals::files_in(document)).collect()
 }
 
 fn groups_and_spec(spec: &Node) -> impl Iterator<Item = &Node> {

@@ -14,6 +14,7 @@
 //! * `topology/` builds the topologies.
 //! * `wan.rs` lists the wide-area packs, whose data is in `operator/spec/wan`.
 //! * `overrides/` defines what `--set` accepts and does.
+//! * `secrets/` decides which fields are secret, and how they are masked.
 //! * `allowance.rs` limits how much work a file may cause.
 //! * `crd/` has the schema of the custom resources. Run `make gen` after a change, and check with
 //!   `ONLY='test(/^oldest::/)'` that each rule is within the cost limit of Kubernetes 1.29.
@@ -59,6 +60,7 @@ mod problem;
 mod processes;
 mod read;
 mod report;
+pub mod secrets;
 mod series;
 mod setup;
 mod sharing;

@@ -113,6 +113,9 @@ fn documents_of(
 ) -> Result<Vec<Document>, Vec<Problem>> {
     let tables = external.map(|external| Tables::of(external.files));
     let nodes: Vec<Node> = nodes.into_iter().filter(|node| !matches!(node.value, Value::Null)).collect();
+    if let Some(external) = external {
+        report.record_originals(&nodes, external.files);
+    }
     if nodes.is_empty() && report.problems.is_empty() {
         report.at(None, "", "has no document: write a Testnet, or run `netsplit init` for an example");
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::allowance::EXCEEDED;
 use crate::overrides::{self, Applied};
+use crate::secrets::originals::Originals;
 
 /// One problem of a file or a document.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
@@ -121,11 +122,26 @@ pub struct Origin {
     lines: Arc<BTreeMap<String, u32>>,
     /// The texts of the overrides that were applied to the document.
     overrides: Arc<[Arc<str>]>,
+    /// The places of the values that may be secret, in the whole file.
+    originals: Arc<Originals>,
 }
 
 impl Origin {
-    pub(crate) fn new(file: &str, within: &str) -> Self {
-        Self { file: file.into(), within: within.into(), ..Self::default() }
+    pub(crate) fn new(file: &str) -> Self {
+        Self { file: file.into(), ..Self::default() }
+    }
+
+    /// Returns the origin of one document of this file. `within` is its path if it is in a list.
+    pub(crate) fn of_document(&self, within: &str) -> Self {
+        Self { within: within.into(), originals: Arc::clone(&self.originals), ..Self::new(&self.file) }
+    }
+
+    pub(crate) fn with_originals(&self, originals: Originals) -> Self {
+        Self { originals: Arc::new(originals), ..self.clone() }
+    }
+
+    pub(crate) fn originals(&self) -> &Originals {
+        &self.originals
     }
 
     pub(crate) fn with(&self, lines: BTreeMap<String, u32>) -> Self {

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::allowance::Allowance;
+use crate::files::Files;
 use crate::overrides::Applied;
 use crate::problem::{Origin, Problem, line_of};
-use crate::tree::TextProblem;
+use crate::secrets::originals::Originals;
+use crate::tree::{Node, TextProblem};
 use crate::units::clip;
 
 pub(crate) struct Report {
@@ -25,12 +27,12 @@ pub(crate) struct Report {
 impl Report {
     /// Creates the report for a whole file that is being read.
     pub fn reading(file: &str) -> Self {
-        Self::of(Origin::new(file, ""), Allowance::of_a_file())
+        Self::of(Origin::new(file), Allowance::of_a_file())
     }
 
     /// Creates the report for one document of this file. `within` is the document's path if it is in a list.
     pub fn of_document(&self, within: &str) -> Self {
-        Self::of(Origin::new(self.origin.file(), within), self.allowance.clone())
+        Self::of(self.origin.of_document(within), self.allowance.clone())
     }
 
     /// Creates the report for a document that was read earlier, or that a program has created.
@@ -65,6 +67,12 @@ impl Report {
         for one in overrides {
             self.lines.extend(one.removed.iter().map(|path| (path.clone(), one.line)));
         }
+    }
+
+    /// Notes where the secrets of this file come from, for all of its documents.
+    pub fn record_originals(&mut self, roots: &[Node], files: &Files) {
+        let originals = Originals::of(roots, self.origin.file(), files, &self.allowance);
+        self.origin = self.origin.with_originals(originals);
     }
 
     pub fn not_read(&mut self, path: &str) {

@@ -87,6 +87,11 @@ pub struct Testnet {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[field(form = crate::form::list("calls", 16, crate::BackgroundRequest::form), or = Vec::new())]
     pub background: Vec<crate::BackgroundRequest>,
+    /// The variables and string parameters to leave out of reports, besides those whose names say that they are
+    /// secret.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(form = crate::form::list("names", 64, crate::read::declaration::source), or = Vec::new())]
+    pub secrets: Vec<String>,
     /// The seed that determines all randomness, including the keys. By default, it is derived from the name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,

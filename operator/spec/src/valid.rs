@@ -14,6 +14,7 @@ use crate::units;
 pub type NodeIndex = usize;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct ValidExperiment {
     pub name: String,
     pub testnet: String,
@@ -22,6 +23,10 @@ pub struct ValidExperiment {
     /// The name of each node's Chain. It is empty unless the testnet has several.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub chains: Vec<String>,
+    /// The fixed neighbours of each node, in ascending order. It is empty for a mesh, and with discovery. The
+    /// caller takes it from the testnet's plan, so validation leaves it empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub neighbours: Vec<Vec<NodeIndex>>,
     /// See [`Testnet::genesis_difference`](crate::Testnet::genesis_difference).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub genesis_difference: Option<String>,
@@ -58,6 +63,18 @@ pub struct ValidExperiment {
     /// belongs to the run. Only the caller knows this, so validation leaves it false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub begins_with_testnet: bool,
+    /// See [`Self::into_manual`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_manual: bool,
+}
+
+impl ValidExperiment {
+    /// Turns the experiment into a manual fault. Its run only applies, proves and heals the faults. It waits for no
+    /// node, says nothing about the chain, and may overlap with other runs.
+    #[must_use]
+    pub fn into_manual(self) -> Self {
+        Self { is_manual: true, expect: Vec::new(), baseline: Duration::ZERO, settle: Duration::ZERO, ..self }
+    }
 }
 
 /// The conditions under which a testnet's blocks become final.

@@ -78,6 +78,17 @@ pub struct CeremonyCommand {
     pub hint: Option<String>,
 }
 
+/// Names a command by its template, because its words may contain keys and secret parameters.
+impl std::fmt::Display for CeremonyCommand {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "`{}`", self.template)?;
+        if self.folder.as_os_str().is_empty() {
+            return Ok(());
+        }
+        write!(f, " in the folder {}", self.folder.display())
+    }
+}
+
 impl Ceremony {
     /// Returns the distinct images of the commands, in the order of their first use.
     pub fn images(&self) -> Vec<&str> {

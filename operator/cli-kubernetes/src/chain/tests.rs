@@ -48,8 +48,10 @@ async fn provided() -> (Cluster, Arc<Mutex<Server>>, Arc<Declaration>) {
     let server = Arc::<Mutex<Server>>::default();
     let served = Arc::clone(&server);
     let cluster = mock::cluster(move |method, uri, body| served.lock().answer(method, uri, body));
-    let chain = netsplit_spec::bundled::find("litecoin").unwrap().declaration();
-    cluster.provide(&chain, "one").await.unwrap();
+    let bundled = netsplit_spec::bundled::find("litecoin").unwrap().declaration();
+    // The server has no Secrets.
+    let chain = Arc::new(Declaration { auth: None, ..Declaration::clone(&bundled) });
+    cluster.provide(&chain, "one", &SecretFields::default()).await.unwrap();
     (cluster, server, chain)
 }
 
@@ -58,7 +60,7 @@ async fn two_jobs_create_a_chain_at_once_and_the_last_one_deletes_it() {
     let (cluster, server, chain) = provided().await;
     let first = server.lock().chain.take();
     server.lock().racing = first;
-    cluster.provide(&chain, "two").await.unwrap();
+    cluster.provide(&chain, "two", &SecretFields::default()).await.unwrap();
     cluster.withdraw(&chain.name, "one").await.unwrap();
     assert!(server.lock().chain.is_some(), "the second job is about to create its testnet");
     cluster.withdraw(&chain.name, "two").await.unwrap();
@@ -82,9 +84,9 @@ async fn a_chain_that_a_user_applied_is_never_changed() {
     let (cluster, server, chain) = provided().await;
     server.lock().chain.as_mut().unwrap()["metadata"] = json!({ "name": chain.name });
     let before = server.lock().chain.clone();
-    cluster.provide(&chain, "one").await.unwrap();
+    cluster.provide(&chain, "one", &SecretFields::default()).await.unwrap();
     let other = Declaration { image: Some("other:1".to_owned()), ..Declaration::clone(&chain) };
-    assert!(cluster.provide(&other, "one").await.unwrap_err().is::<Usage>());
+    assert!(cluster.provide(&other, "one", &SecretFields::default()).await.unwrap_err().is::<Usage>());
     cluster.withdraw(&chain.name, "one").await.unwrap();
     assert_eq!(server.lock().chain, before);
 }

@@ -168,7 +168,9 @@ impl<'a> File<'a> {
     fn request(&self, experiment: Experiment, testnet_file: Option<&Path>) -> Result<Request> {
         let overrides = self.overrides.clone();
         // The supervisor parses this text and does not know about overrides, so they must already be applied.
-        let document = if overrides.is_empty() { self.text.clone() } else { document_of(&experiment)? };
+        // It cannot restore masked secrets either.
+        let is_complete = overrides.is_empty() && !netsplit_spec::secrets::may_have_masks(&self.text);
+        let document = if is_complete { self.text.clone() } else { document_of(&experiment)? };
         Ok(Request {
             own: self.testnets().find(|testnet| testnet.name == experiment.testnet).cloned(),
             asked: RequestedExperiment { experiment, document, file: documents::name(self.path) },
@@ -220,6 +222,21 @@ impl Request {
             });
             return Ok(Located { testnet: testnet.started_for(&self.asked.experiment), note });
         }
+        let Some(Described { file, testnet }) = self.in_other_file(named)? else {
+            return Err(Usage(format!(
+                "{} needs testnet `{name}`, which is not up and is neither in this file nor in a YAML file beside \
+                 it: name its file with -f",
+                self.asked.file
+            ))
+            .into());
+        };
+        let testnet = testnet.started_for(&self.asked.experiment);
+        Ok(Located { testnet, note: Some(format!("testnet {name} from {file}")) })
+    }
+
+    /// Looks for the experiment's testnet in the sibling files of the experiment, and then among the `named` ones.
+    pub fn in_other_file(&self, named: &[Named]) -> Result<Option<Described>> {
+        let name = self.testnet();
         let named: Vec<&Named> = named.iter().filter(|one| one.testnet.name == name).collect();
         let first_named = || named.first().map(|one| (one.path.clone(), one.testnet.clone()));
         let beside = documents::beside(&self.path, name, &self.overrides)?;
@@ -228,13 +245,7 @@ impl Request {
         let may_be_meant = |one: &&&Named| !is_settled && (one.is_shared || beside.is_none());
         let rivals: Vec<&&Named> = named.iter().filter(may_be_meant).collect();
         let file = &self.asked.file;
-        let Some((path, testnet)) = beside.or_else(first_named) else {
-            return Err(Usage(format!(
-                "{file} needs testnet `{name}`, which is not up and is neither in this file nor in a YAML file beside \
-                 it: name its file with -f"
-            ))
-            .into());
-        };
+        let Some((path, testnet)) = beside.or_else(first_named) else { return Ok(None) };
         if let Some(other) = rivals.iter().find(|one| one.testnet != testnet) {
             return Err(Usage(format!(
                 "{file} needs testnet `{name}`, which differs between {} and {}: name its file with -f",
@@ -243,8 +254,7 @@ impl Request {
             ))
             .into());
         }
-        let testnet = testnet.started_for(&self.asked.experiment);
-        Ok(Located { testnet, note: Some(format!("testnet {name} from {}", path.display())) })
+        Ok(Some(Described { file: path.display().to_string(), testnet }))
     }
 
     /// Returns the testnet to start when this experiment is run outside a suite.

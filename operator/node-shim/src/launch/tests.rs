@@ -55,7 +55,7 @@ fn init_runs_once_for_each_new_folder_and_files_change_only_when_they_are_given_
         || ["config/a b", "data/signed", "runs"].map(|path| fs::read_to_string(folder.join(path)).unwrap());
     let init = "printf x >>runs; printf + >>'config/a b'";
     let failed = launch("1", "printf half >>runs; false").prepare(folder, append).unwrap_err().message;
-    assert!(failed.contains("of `init` has failed"), "{failed}");
+    assert!(failed.starts_with("step 1 (`sh`) of `init` has failed"), "{failed}");
     for _ in 0..2 {
         launch("1", init).prepare(folder, append).unwrap();
         assert_eq!(read(), ["1+", "1", "x"]);

@@ -77,7 +77,7 @@ fn write_sweep(dir: &Path) {
 }
 
 fn open_search(dir: &Path) -> search::Folder {
-    let folder = search::Folder::open(dir, Value::Null).unwrap();
+    let folder = search::Folder::open(dir, Value::Null, search::Masks::default()).unwrap();
     folder
         .write(&search::View {
             title: "explore",
@@ -85,6 +85,7 @@ fn open_search(dir: &Path) -> search::Folder {
             seed: None,
             kinds: &[],
             warnings: &[],
+            secrets: folder.secrets(),
         })
         .unwrap();
     folder

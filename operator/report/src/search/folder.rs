@@ -10,10 +10,11 @@ use std::{
 use anyhow::{Context as _, Result};
 use netsplit_explore::{Finding, Search};
 use netsplit_host::{Usage, disk};
+use netsplit_spec::secrets::Secrets;
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 use serde_json::Value;
 
-use super::{Setup, View, bug_report, known, page};
+use super::{Masks, Setup, View, bug_report, known, page};
 use crate::{
     JUNIT, STYLES, about,
     folder::{self, Manifest, RunFolder},
@@ -35,12 +36,14 @@ pub(super) const ORIGINAL: &str = "original";
 pub(super) const EXPERIMENT: &str = "experiment.yaml";
 /// The subfolder of a finding with the folder of the node that failed.
 const DATA: &str = "data";
+/// The launcher's records in a node's folder, which have all of the node's variables and files.
+const RECORDS: &str = ".netsplit";
 const BUG_REPORT: &str = "report.md";
 
 #[derive(Serialize, Deserialize)]
 struct State<S> {
     format: u32,
-    /// All inputs that determine the search's experiments.
+    /// All inputs that determine the search's experiments, except for the values of secrets.
     subject: Value,
     search: S,
 }
@@ -59,12 +62,13 @@ pub enum Earlier {
 pub struct Folder {
     dir: PathBuf,
     subject: Value,
+    masks: Masks,
     _lock: File,
 }
 
 impl Folder {
     /// Opens and locks the folder. `subject` contains all inputs that determine the search's experiments.
-    pub fn open(dir: &Path, subject: Value) -> Result<Self, Usage> {
+    pub fn open(dir: &Path, mut subject: Value, masks: Masks) -> Result<Self, Usage> {
         let refusal = |error: anyhow::Error| folder::unusable(dir, &error);
         disk::writable(dir).map_err(refusal)?;
         let lock = File::open(dir).map_err(|error| refusal(error.into()))?;
@@ -80,7 +84,8 @@ impl Folder {
             folder::ensure_vacant(dir, &[JSON, INDEX, JUNIT, FINDINGS, INVALID, RUNNING])?;
         }
         folder::ensure_replaceable(dir, &[JSON, INDEX, JUNIT, STYLES])?;
-        Ok(Self { dir: dir.to_owned(), subject, _lock: lock })
+        masks.secrets.mask(&mut subject);
+        Ok(Self { dir: dir.to_owned(), subject, masks, _lock: lock })
     }
 
     /// Returns the subject of the search in a folder, if it can be read. [`Self::earlier`] reports why it cannot.
@@ -91,6 +96,10 @@ impl Folder {
 
     pub fn path(&self) -> &Path {
         &self.dir
+    }
+
+    pub fn secrets(&self) -> &Secrets {
+        &self.masks.secrets
     }
 
     pub fn page(&self) -> PathBuf {
@@ -106,14 +115,17 @@ impl Folder {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Earlier::None),
             read => read.map_err(|error| refusal(error.to_string()))?,
         };
-        let state: State<Value> =
+        let mut state: State<Value> =
             serde_json::from_slice(&bytes).map_err(|error| refusal(error.to_string()))?;
         if state.format != FORMAT {
             return Err(refusal(format!("it has format {}, and this netsplit reads {FORMAT}", state.format)));
         }
+        // Earlier releases stored the secrets.
+        self.secrets().mask(&mut state.subject);
         if state.subject != self.subject {
             return Ok(Earlier::Other);
         }
+        self.masks.restore(&mut state.search).map_err(refusal)?;
         let mut search: Box<Search> =
             serde_json::from_value(state.search).map_err(|error| refusal(error.to_string()))?;
         // Earlier releases recorded the programs only in a finding's report, which the user may have removed.
@@ -173,10 +185,15 @@ impl Folder {
         experiment_files(&own)?.write(BUG_REPORT, text.as_bytes())
     }
 
-    /// Copies the folder of a stopped node into that of a finding.
+    /// Copies the folder of a stopped node into that of a finding, without the files that have secrets.
     pub fn keep_data(&self, number: u32, node: &str, from: &Path) -> Result<()> {
         let to = self.dir.join(of_finding(number)).join(DATA).join(node);
-        copy_folder(from, &to).with_context(|| format!("cannot copy {} to {}", from.display(), to.display()))
+        let has_secret = |file: &Path| {
+            let path = file.strip_prefix(from).unwrap_or(file);
+            path == RECORDS || self.secrets().is_in_file(&path.to_string_lossy())
+        };
+        copy_folder(from, &to, &has_secret)
+            .with_context(|| format!("cannot copy {} to {}", from.display(), to.display()))
     }
 
     /// Returns the folder into which [`Self::keep_data`] has copied, if it exists.
@@ -204,7 +221,9 @@ impl Folder {
 
     /// Writes the state of the search, and then the files for people and other programs.
     pub fn write(&self, view: &View<'_>) -> Result<()> {
-        let state = State { format: FORMAT, subject: self.subject.clone(), search: view.search };
+        let mut search = serde_json::to_value(view.search).context("cannot write the search as JSON")?;
+        self.masks.hide(&mut search);
+        let state = State { format: FORMAT, subject: self.subject.clone(), search };
         let files = [
             (STATE, serde_json::to_string(&state).context("cannot write the search as JSON")?),
             (JSON, view.json().to_string()),
@@ -250,13 +269,16 @@ fn experiment_files(finding: &Path) -> Result<Manifest> {
 }
 
 /// Copies folders, regular files and symbolic links, and leaves out sockets and pipes.
-fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
+fn copy_folder(from: &Path, to: &Path, is_left_out: &dyn Fn(&Path) -> bool) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let (kind, source, target) = (entry.file_type()?, entry.path(), to.join(entry.file_name()));
+        if is_left_out(&source) {
+            continue;
+        }
         if kind.is_dir() {
-            copy_folder(&source, &target)?;
+            copy_folder(&source, &target, is_left_out)?;
         } else if kind.is_symlink() {
             std::os::unix::fs::symlink(fs::read_link(source)?, target)?;
         } else if kind.is_file() {

@@ -5,6 +5,7 @@ mod coverage;
 mod folder;
 pub mod known;
 mod learned;
+mod masks;
 mod page;
 
 use std::time::Duration;
@@ -13,12 +14,13 @@ use anyhow::Result;
 use netsplit_engine::outcome::RunOutcome;
 use netsplit_explore::{Finding, Kind, Programs, Search, Stage};
 use netsplit_plan::experiment::{ExitCode, Outcome, Phase};
-use netsplit_spec::{MAIN_PROCESS, format_duration};
+use netsplit_spec::{MAIN_PROCESS, format_duration, secrets::Secrets};
 use serde_json::{Value, json};
 
 pub use self::bug_report::Setup;
 pub use self::folder::{Earlier, Folder};
 pub(crate) use self::folder::{JSON, STATE};
+pub use self::masks::Masks;
 use crate::junit::{self, Plain};
 
 /// The data that the report of a search shows.
@@ -33,6 +35,7 @@ pub struct View<'a> {
     pub kinds: &'a [Kind],
     /// The warnings that apply to every run, as in [`RunOutcome::warnings`].
     pub warnings: &'a [String],
+    pub secrets: &'a Secrets,
 }
 
 impl View<'_> {
@@ -41,7 +44,7 @@ impl View<'_> {
     pub fn json(&self) -> Value {
         let search = self.search;
         let dismissed = search.findings.iter().filter(|finding| finding.stage == Stage::Dismissed);
-        json!({
+        let mut json = json!({
             "version": format!("netsplit {}", netsplit_version::TEXT),
             "phase": self.phase(),
             "seed": self.seed.map(|seed| seed.to_string()),
@@ -63,8 +66,11 @@ impl View<'_> {
             "unproven": search.history.unproven,
             "crashPoints": coverage::points_json(search),
             "settings": search.history.settings.records,
+            "replacements": search.replacements().map(|(old, new)| json!({ "old": old, "new": new })).collect::<Vec<_>>(),
             "warnings": self.warnings,
-        })
+        });
+        self.secrets.mask(&mut json);
+        json
     }
 
     /// Formats the search for a terminal. `folder` is the folder of the report.
@@ -87,6 +93,7 @@ impl View<'_> {
             format!("known: finding {}, {}, seen in {seen}", finding.number, finding.failure.title())
         }));
         lines.extend(known::unmatched(self.search).map(|entry| format!("known, but not seen: {entry}")));
+        lines.extend(known::replacements(self.search));
         lines.extend(learned::lines(self));
         lines.extend(coverage::lines(self.search));
         lines.extend(self.warnings.iter().map(|warning| format!("warning: {warning}")));
@@ -127,6 +134,10 @@ impl View<'_> {
         });
         let missing = self.search.missing_kinds().filter(|_| self.phase() == Phase::Invalid);
         let missing = missing.map(|kind| format!("; no run with `{kind}` has passed or failed"));
+        let no_fault = (self.phase() == Phase::Invalid && self.search.lacks_judged_fault())
+            .then(|| "; no run with a fault has passed or failed".to_owned());
+        let mut missing = missing.peekable();
+        let no_fault = no_fault.filter(|_| missing.peek().is_none());
         let unlisted = Some(self.search.unlisted).filter(|count| *count > 0);
         let known = Some(self.known().count()).filter(|count| *count > 0);
         format!(
@@ -139,7 +150,7 @@ impl View<'_> {
             counts.failed,
             counts.invalid(),
             unlisted.map_or_default(|count| format!("; {count} more failures are not listed")),
-            undecided.chain(missing).collect::<String>()
+            undecided.chain(missing).chain(no_fault).collect::<String>()
         )
     }
 
@@ -241,9 +252,17 @@ mod tests {
     #[test]
     fn an_untested_kind_is_a_skipped_case() {
         let search = Search::default();
-        let xml = View { title: "t", search: &search, seed: None, kinds: &[Kind::PowerOff], warnings: &[] }
-            .junit()
-            .unwrap();
+        let secrets = &Secrets::default();
+        let xml = View {
+            title: "t",
+            search: &search,
+            seed: None,
+            kinds: &[Kind::PowerOff],
+            warnings: &[],
+            secrets,
+        }
+        .junit()
+        .unwrap();
         assert!(xml.contains("fault kind power-off") && xml.contains("<skipped"), "{xml}");
     }
 }

@@ -27,6 +27,7 @@ pub(super) fn render(view: &View<'_>) -> String {
                 @for entry in known::unmatched(search) { p { (entry) } }
             }
         }
+        @for text in known::replacements(search) { pre.wide { (text) } }
         (coverage::sections(search))
         (learned::section(view))
         @if view.kinds.iter().any(|kind| !kind.is_of_points()) { (pairs(view)) }

@@ -22,6 +22,7 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     software::identifiers(report, "spec.keys", chain.keys.keys());
     software::identifiers(report, "spec.env", chain.env.keys());
     software::files(report, "spec.files", &chain.files);
+    super::secrets::of_chain(report, chain);
     if let Some(join) = &chain.join {
         software::identifiers(report, "spec.join.values", join.values.keys());
         software::identifiers(report, "spec.join.env", join.env.keys());

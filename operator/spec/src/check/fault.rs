@@ -106,6 +106,7 @@ fn resolve(
             // change, and so prove the upgrade.
             to.env
                 .retain(|name, value| upgrade.iter().any(|node| table.variable(*node, name) != Some(value)));
+            to.listed_secrets = to.env.keys().filter(|name| table.secrets.contains(name)).cloned().collect();
             Some(FaultKind::Upgrade { upgrade, process, to, in_turn: None })
         }
         FaultKind::Kill { kill } => {

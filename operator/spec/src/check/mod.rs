@@ -18,6 +18,7 @@ pub(crate) mod ports;
 pub(crate) mod regions;
 mod repeats;
 mod roles;
+mod secrets;
 mod selector;
 mod shell;
 mod sidecars;

@@ -10,6 +10,7 @@ use super::Standing;
 use crate::allowance::Allowance;
 use crate::attack::Attack;
 use crate::capabilities::Feature;
+use crate::chain_checks;
 use crate::consensus::Consensus;
 use crate::declaration::Declaration;
 use crate::processes::Processes;
@@ -37,6 +38,8 @@ pub(crate) struct NodeTable {
     /// See [`crate::ValidExperiment::chains`].
     pub chains: Vec<String>,
     pub genesis_difference: Option<String>,
+    /// The names that the testnet and its Chains list in `secrets`.
+    pub secrets: Vec<String>,
     /// The work budget, which any code that lists nodes must charge.
     pub allowance: Allowance,
 }
@@ -90,14 +93,14 @@ impl NodeTable {
     /// Returns the check of a node's Chain, if it applies to that node.
     pub fn check(&self, node: NodeIndex, name: &str) -> Option<&crate::ChainCheck> {
         let GroupSoftware { chain, checks, .. } = self.software_of(node);
-        chain.as_ref()?.checks.get(checks.get(name)?)
+        chain_checks::all_of(chain.as_deref()).get(checks.get(name)?)
     }
 
     /// Returns the names of the checks that are a part of the recovery of any node.
     pub(super) fn recovery_checks(&self) -> BTreeSet<&String> {
         let mut names = BTreeSet::new();
         for GroupSoftware { chain, checks, .. } in &self.software {
-            let all = chain.iter().flat_map(|chain| &chain.checks);
+            let all = chain_checks::all_of(chain.as_deref()).iter();
             let wanted = all.filter(|(name, check)| check.part_of_recovery && checks.contains(*name));
             names.extend(wanted.map(|(name, _)| name));
         }
@@ -111,6 +114,7 @@ impl NodeTable {
 
     /// Builds the table with a work budget. The size of the testnet must already have been checked.
     pub fn within(testnet: &Testnet, allowance: Allowance) -> Self {
+        let testnet = &*testnet.with_current_rules();
         let nodes = crate::node_names(testnet);
         let by_name = nodes.iter().enumerate().map(|(index, name)| (name.clone(), index)).collect();
         let mut groups = BTreeMap::new();
@@ -151,6 +155,13 @@ impl NodeTable {
             nodes,
             chains: testnet.chains_by_node(),
             genesis_difference: testnet.genesis_difference(),
+            secrets: testnet
+                .declarations()
+                .iter()
+                .flat_map(|chain| &chain.secrets)
+                .chain(&testnet.secrets)
+                .cloned()
+                .collect(),
             by_name,
             groups,
             roles,
@@ -177,6 +188,11 @@ impl NodeTable {
 
     pub fn attack(&self, index: NodeIndex) -> Option<Attack> {
         self.attacks[index]
+    }
+
+    /// Returns the nodes that are not Byzantine.
+    pub fn honest(&self) -> impl Iterator<Item = NodeIndex> {
+        (0..self.nodes.len()).filter(|node| self.attack(*node).is_none())
     }
 
     pub fn processes(&self, index: NodeIndex) -> &Processes {

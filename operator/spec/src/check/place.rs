@@ -1,5 +1,6 @@
 //! Checks that the programs and images of a testnet can run in a given place.
 
+use crate::crd::SecretRef;
 use crate::experiment::Experiment;
 use crate::problem::Problems;
 use crate::processes::{ActiveEntry, Processes};
@@ -83,9 +84,11 @@ pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) ->
             _ => {}
         }
     }
+    refuse_references(&mut report, place, testnet);
     let mut problems = report.take_problems();
     if let Some(experiment) = experiment {
         let mut report = Report::checking(&experiment.origin, "Experiment", &experiment.name);
+        refuse_references(&mut report, place, experiment);
         for (n, to) in experiment.upgrades() {
             let path = format!("spec.faults[{n}].to");
             match (place, &to.program, &to.image) {
@@ -120,6 +123,22 @@ pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) ->
     if problems.is_empty() { Ok(()) } else { Err(Problems::of(problems)) }
 }
 
+fn refuse_references(report: &mut Report, place: Place, document: &impl serde::Serialize) {
+    if place == Place::Pods {
+        return;
+    }
+    match SecretRef::all_in(document).map(|mut all| all.pop_first()) {
+        Ok(None) => {}
+        Ok(Some(reference)) => report.problem(
+            "spec",
+            format!(
+                "`{reference}` names a Kubernetes Secret: use `--on kubernetes`, or write the value or a file"
+            ),
+        ),
+        Err(error) => report.problem("spec", error.to_string()),
+    }
+}
+
 /// Returns whether an upgrade names a process that has no container of its own on any of its nodes.
 fn shares_container(upgrade: &crate::FaultKind, testnet: &Testnet) -> bool {
     let crate::FaultKind::Upgrade { upgrade, process: Some(process), .. } = upgrade else { return false };
@@ -143,8 +162,8 @@ const NEEDS_PROGRAM: &str = "is not used when the nodes run this machine's progr
 const NEEDS_IMAGE: &str = "is a local file, which pods cannot access: add `image` with the same version";
 const NEEDS_OVERLAY: &str = "is a local file, which a node in an image cannot access: put it into the image with \
                              the group's `overlay`, or add `image` with the same version";
-const OVERLAY_ON_HOST: &str = "needs the nodes to run in their images: give every node an `image` and pass \
-                               `--images always`, or use `program` instead";
+const OVERLAY_ON_HOST: &str = "needs the nodes to run in their images: give every node of a declared chain \
+                               an `image`, or use `program` instead";
 const OVERLAY_IN_PODS: &str =
     "works only on one machine: for Kubernetes, build an image that has these files, and name it in `image`";
 

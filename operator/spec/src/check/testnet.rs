@@ -78,6 +78,7 @@ pub(crate) fn check(
     crate::interpose::check_testnet(report, testnet);
     pods::check(report, testnet);
     software::groups(report, testnet);
+    super::secrets::of_testnet(report, testnet);
     if let Some(retention) = &testnet.retention {
         between(report, "spec.retention.blocks", retention.blocks, MIN_RETAINED_BLOCKS, u64::MAX);
         if !testnet.capabilities().has(Feature::Retention) {

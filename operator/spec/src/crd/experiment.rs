@@ -21,8 +21,8 @@ use crate::problem::Problems;
     namespaced,
     derive = "PartialEq",
     status = "ExperimentStatus",
-    doc = "Applies faults to a Testnet at set times, and judges what its chain does. Without `expect`, it \
-           only injects the faults.",
+    doc = "Applies faults to a Testnet at set times, and judges what its chain does. A crash, a fork or \
+           lost final blocks fail it even without `expect`.",
     crates(kube_core = "kube_core"),
     printcolumn(name = "Testnet", type_ = "string", json_path = ".spec.testnet"),
     printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),

@@ -12,6 +12,7 @@ mod experiment;
 mod json_schema;
 pub(crate) mod rules;
 mod schema;
+mod secret_ref;
 mod status;
 #[allow(clippy::duplicated_attributes, reason = "two columns of a table may be of one type")]
 mod testnet;
@@ -25,6 +26,7 @@ pub use experiment::{
 pub use json_schema::json_schema;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube_core::CustomResourceExt as _;
+pub use secret_ref::{SecretFields, SecretRef, SecretValues, with_references, with_values};
 pub use status::{
     Condition, ConditionStatus, Progress, set_condition, set_progress, set_progress_of_verdict,
 };

@@ -44,7 +44,7 @@ pub struct TestnetStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub software: Vec<SoftwareStatus>,
     /// The conditions Accepted, Ready, Reconciling, Stalled, LinksSupported, Paused, LoadMadeWay,
-    /// ChainUpToDate and ExpressionsUsable.
+    /// PodsUpToDate, ChainUpToDate and ExpressionsUsable.
     #[serde(default)]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,

@@ -23,7 +23,7 @@ pub(super) fn mark(node: &mut Node, line: u32) {
 
 /// Sets the value at `steps`, and returns the paths of the fields that were removed and of the lists that
 /// were emptied. If the path leads nowhere, it returns `None` and changes nothing.
-pub(super) fn set(document: &mut Node, steps: &[Step], value: &Node) -> Option<Vec<String>> {
+pub(crate) fn set(document: &mut Node, steps: &[Step], value: &Node) -> Option<Vec<String>> {
     let mut setter = Setter { value, removed: Vec::new() };
     setter.set(document, "", steps).then_some(setter.removed)
 }

@@ -3,9 +3,9 @@
 //! An override changes a document's tree before it is read, so its value is checked in the same way as a
 //! value in the file.
 
-mod apply;
+pub(crate) mod apply;
 mod block_time;
-mod path;
+pub(crate) mod path;
 mod schema;
 
 use std::{collections::BTreeSet, fmt, str::FromStr, sync::Arc};
@@ -14,7 +14,8 @@ use self::path::Step;
 use crate::{
     Declaration, Document, Files, Origin, Problem, Problems, files, parse,
     read::document::Kind,
-    tree::{self, Node, Value},
+    secrets::Secrets,
+    tree::{self, Entry, Node, Value},
 };
 
 /// The pseudo-line of everything that `--set` has put into a tree. No real file is that long.
@@ -68,8 +69,9 @@ impl FromStr for Override {
 }
 
 impl fmt::Display for Override {
+    /// Writes `PATH=VALUE`, with a mask in place of a value that may be secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
+        f.write_str(&Secrets::default().shown(self, &[]))
     }
 }
 
@@ -97,6 +99,22 @@ impl Override {
         // In a list of documents the path begins with the item.
         let mut fields = fields.skip_while(|field| *field == "items");
         fields.all(|field| own.next() == Some(field)) && own.next().is_some()
+    }
+
+    /// Returns the override as the user wrote it, or else with another value.
+    pub(crate) fn with_value(&self, value: Option<&str>) -> String {
+        value.map_or_else(|| self.text.to_string(), |value| format!("{}={value}", path::written(&self.steps)))
+    }
+
+    /// Returns a document that has only the value of this override.
+    pub(crate) fn alone(&self) -> Node {
+        self.steps.iter().rfold(self.value.clone(), |value, step| Node {
+            line: LINE,
+            value: match step {
+                Step::Field(key) => Value::Map(vec![Entry { key: key.clone(), line: LINE, value }]),
+                Step::Items(_) => Value::List(vec![value]),
+            },
+        })
     }
 
     /// Returns whether an experiment has the field. Otherwise, the field belongs to a testnet or its chain.

@@ -8,14 +8,14 @@ const MAX_STEPS: usize = 24;
 const EXAMPLE: &str = "write for example `spec.links.latency=83ms` or `spec.faults[0].for=10s`";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(crate) enum Step {
     Field(String),
     Items(Items),
 }
 
 /// The items of a list that a step selects.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Items {
+pub(crate) enum Items {
     At(usize),
     Named(String),
     All,
@@ -79,7 +79,7 @@ fn up_to<'a>(rest: &mut &'a str, end: char) -> Result<&'a str, String> {
 }
 
 /// Formats a path as a user writes it.
-pub(super) fn written(steps: &[Step]) -> String {
+pub(crate) fn written(steps: &[Step]) -> String {
     let step = |step: &Step| match step {
         Step::Field(name) if name.contains(['.', '[', '=']) => format!(".\"{name}\""),
         Step::Field(name) => format!(".{name}"),

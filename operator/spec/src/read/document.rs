@@ -5,6 +5,7 @@ use super::tables::Tables;
 use super::{choice, declaration, experiment, fields, fields_ignoring, list, testnet, text};
 use crate::overrides::{Overridden, Overrides};
 use crate::report::Report;
+use crate::secrets::originals;
 use crate::tree::{Node, Value};
 use crate::{API_VERSION, Declaration};
 
@@ -133,6 +134,8 @@ pub(crate) fn read(
     if let Some(overridden) = &overridden {
         report.record_overrides(&overridden.by);
     }
+    let restored = originals::restore(&mut report, node);
+    let node = restored.as_ref().unwrap_or(node);
     report.record_line("", item.node.line);
     let known = ["apiVersion", "kind", "metadata", "spec"];
     let Some(root) = fields_ignoring(&mut report, node, "", &known, &["status"]) else {

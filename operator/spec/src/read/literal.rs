@@ -53,7 +53,8 @@ fn unquoted(text: &str) -> Result<Json, String> {
     match text.parse::<Number>() {
         Ok(number) if number.is_i64() || text.contains(['.', 'e', 'E']) => Ok(number.into()),
         _ if is_number => Err(format!(
-            "`{shown}` is not a plain decimal number within 64 bits: write one, or the string `\"{shown}\"`"
+            "`{shown}` is not a plain decimal number within 64 bits: write one, or the string `\"{shown}\"`. In a patch, \
+             the template `\"{{{{ {shown} }}}}\"` gives a larger number"
         )),
         _ => Ok(text.into()),
     }

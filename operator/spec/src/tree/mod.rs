@@ -23,6 +23,18 @@ pub(crate) struct Node {
     pub value: Value,
 }
 
+impl Node {
+    /// Converts the tree to JSON in which every scalar is a string.
+    pub fn to_json(&self) -> serde_json::Value {
+        match &self.value {
+            Value::Null => serde_json::Value::Null,
+            Value::Scalar { text, .. } => text.as_str().into(),
+            Value::List(items) => items.iter().map(Self::to_json).collect(),
+            Value::Map(entries) => entries.iter().map(|it| (it.key.clone(), it.value.to_json())).collect(),
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(crate) enum Value {
     /// An empty value, `~` or `null`.

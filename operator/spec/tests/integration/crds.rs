@@ -163,6 +163,45 @@ fn the_schema_accepts_units_as_people_write_them() {
     }
 }
 
+/// The command line writes with strict validation, so the API server refuses a field that the schema lacks.
+fn assert_has_only_known_fields(document: &Document) {
+    fn check(value: &serde_json::Value, schema: &serde_json::Value, path: &str) {
+        if schema["x-kubernetes-preserve-unknown-fields"] == true {
+            return;
+        }
+        for item in value.as_array().into_iter().flatten() {
+            check(item, &schema["items"], path);
+        }
+        for (name, field) in value.as_object().into_iter().flatten() {
+            let known = schema["properties"].get(name).or(schema.get("additionalProperties"));
+            check(
+                field,
+                known.unwrap_or_else(|| panic!("{path}.{name} is unknown")),
+                &format!("{path}.{name}"),
+            );
+        }
+    }
+    let (index, spec) = match document {
+        Document::Testnet(testnet) => (0, netsplit_spec::spec_of(testnet)),
+        Document::Experiment(experiment) => (1, netsplit_spec::spec_of(experiment)),
+        Document::Chain(chain) => (2, netsplit_spec::spec_of(chain)),
+    };
+    let definition = serde_json::to_value(&crd::definitions()[index].1).unwrap();
+    let schema = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
+    check(&spec.unwrap(), schema, "spec");
+}
+
+#[test]
+fn every_example_is_written_with_known_fields() {
+    for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples")).unwrap() {
+        let path = entry.unwrap().path();
+        if path.extension().is_some_and(|extension| extension == "yaml") {
+            let documents = parse(&std::fs::read_to_string(&path).unwrap(), "example").unwrap();
+            documents.iter().for_each(assert_has_only_known_fields);
+        }
+    }
+}
+
 /// `netsplit` creates the same object from a file as `kubectl apply`.
 #[test]
 fn a_document_survives_conversion_to_an_object() {
@@ -201,6 +240,7 @@ fn a_document_survives_conversion_to_an_object() {
         .chain(netsplit_spec::bundled::ALL.iter().map(|chain| chain.text))
     {
         for document in parse(text, "file").unwrap() {
+            assert_has_only_known_fields(&document);
             let read = match &document {
                 Document::Testnet(testnet) => Document::Testnet(
                     crd::Testnet::of(testnet)

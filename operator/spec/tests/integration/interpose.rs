@@ -106,13 +106,17 @@ fn a_bound_on_lost_blocks_is_positive_and_needs_the_declaration() {
 }
 
 #[test]
-fn a_stored_bundled_chain_without_a_bound_gets_the_current_one() {
+fn a_stored_bundled_chain_is_judged_by_the_current_rules() {
     for name in ["bitcoin", "litecoin", "clique"] {
+        let (mut testnet, _) = read(&format!("chain: {{name: {name}}},"), "").unwrap();
         let current = netsplit_spec::bundled::find(name).unwrap().declaration();
-        let mut stored = netsplit_spec::Declaration { lowest_height: None, ..(*current).clone() };
-        let bound = stored.max_lost_blocks.take().unwrap();
-        assert_eq!(stored.loss_bound(), Some(bound), "{name} {}", stored.digest());
+        let mut stored = netsplit_spec::Declaration::clone(&current);
+        (stored.lowest_height, stored.grace_period, stored.max_lost_blocks) = (None, None, None);
+        stored.parameters.clear();
+        testnet.declaration = Some(stored.clone().into());
+        assert_eq!(testnet.with_current_rules().declared().unwrap().digest(), current.digest(), "{name}");
         stored.user = Some(7);
-        assert_eq!(stored.loss_bound(), None, "a user's copy");
+        testnet.declaration = Some(stored.into());
+        assert_eq!(testnet.with_current_rules().declared().unwrap().max_lost_blocks, None, "a user's copy");
     }
 }

@@ -15,6 +15,7 @@ mod overrides;
 mod peers;
 mod pods;
 mod problems;
+mod secrets;
 mod short_forms;
 mod sidecars;
 mod software;

@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use netsplit_backend_local::{Container, ISOLATED_COMMAND, LocalBackend, SetupCommand};
 use netsplit_chain_api::{CeremonyCommand, CommandRunner};
 use netsplit_host::error_chain;
+use netsplit_node_shim::host_variables;
 
 /// Runs the host's programs.
 pub(super) struct Isolated<'a> {
@@ -19,15 +20,13 @@ pub(super) struct Isolated<'a> {
 
 #[async_trait]
 impl CommandRunner for Isolated<'_> {
-    fn describe(&self, command: &CeremonyCommand) -> String {
-        quote(command)
-    }
-
     async fn run(&mut self, command: &CeremonyCommand, folder: &Path) -> io::Result<()> {
         let ended = tokio::process::Command::new(self.netsplit)
             .args([ISOLATED_COMMAND, "--"])
             .args(&command.words)
             .current_dir(folder)
+            .env_clear()
+            .envs(host_variables::inherited())
             .env("HOME", folder)
             .envs(command.environment.iter().cloned())
             .stdin(Stdio::null())
@@ -54,10 +53,6 @@ pub(super) struct InImages<'a> {
 
 #[async_trait]
 impl CommandRunner for InImages<'_> {
-    fn describe(&self, command: &CeremonyCommand) -> String {
-        quote(command)
-    }
-
     async fn run(&mut self, command: &CeremonyCommand, folder: &Path) -> io::Result<()> {
         let known = self.images.containers.iter().find(|(other, _)| *other == command);
         let (_, container) = known.ok_or_else(|| io::Error::other("it has no container"))?;
@@ -71,10 +66,6 @@ impl CommandRunner for InImages<'_> {
         let ended = self.images.backend.run_setup(command).await;
         ensure_success(&ended.map_err(|error| io::Error::other(error_chain(&error)))?)
     }
-}
-
-fn quote(command: &CeremonyCommand) -> String {
-    format!("`{}`", command.words.join(" "))
 }
 
 fn ensure_success(ended: &Output) -> io::Result<()> {

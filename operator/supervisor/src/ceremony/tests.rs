@@ -11,10 +11,6 @@ struct Counting(u32);
 
 #[async_trait]
 impl CommandRunner for Counting {
-    fn describe(&self, _: &CeremonyCommand) -> String {
-        "the step".to_owned()
-    }
-
     async fn run(&mut self, command: &CeremonyCommand, folder: &Path) -> io::Result<()> {
         self.0 += 1;
         let mut shell = tokio::process::Command::new("sh");

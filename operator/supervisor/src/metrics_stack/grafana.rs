@@ -1,8 +1,11 @@
 //! Writes the files that Grafana needs to show a testnet: its settings, the Helm chart's dashboards, and the
 //! data source for the testnet's Prometheus.
 
-use anyhow::Result;
+use std::{fs, io, path::Path};
+
+use anyhow::{Context as _, Result};
 use netsplit_host::paths::TestnetDir;
+use netsplit_web::Token;
 use serde_json::json;
 
 use super::{scrape_seconds, write, write_json};
@@ -39,6 +42,8 @@ pub fn provision(dir: &TestnetDir, nodes: usize, prometheus_port: u16, port: u16
         &root.join("provisioning/dashboards/netsplit.yaml"),
         &json!({ "apiVersion": 1, "providers": [provider] }),
     )?;
+    let password = password(&root.join("password"))?;
+    let password = password.reveal();
     let settings = format!(
         "\
 [paths]
@@ -50,6 +55,9 @@ provisioning = {folder}/provisioning
 [server]
 http_addr = 127.0.0.1
 http_port = {port}
+
+[security]
+admin_password = {password}
 
 [auth.anonymous]
 enabled = true
@@ -63,4 +71,29 @@ default_home_dashboard_path = {folder}/dashboards/overview.json
 "
     );
     write(&dir.grafana_settings(), &settings)
+}
+
+/// Returns the password of `admin`, and generates it the first time. It must not change, because Grafana reads it only
+/// when it creates its database. Only the owner can enter the testnet's folder.
+fn password(file: &Path) -> Result<Token> {
+    let stored = match fs::read_to_string(file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+        read => Token::read(&read.with_context(|| format!("cannot read {}", file.display()))?),
+    };
+    let password = stored.unwrap_or_else(Token::random);
+    write(file, &format!("{}\n", password.reveal()))?;
+    Ok(password)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_testnet_has_its_own_password_and_keeps_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let of = |name: &str| password(&folder.path().join(name)).unwrap().reveal().to_owned();
+        assert_eq!(of("one"), of("one"));
+        assert_ne!(of("one"), of("other"));
+    }
 }

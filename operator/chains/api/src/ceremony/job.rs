@@ -34,9 +34,6 @@ pub struct CeremonyJob {
 /// Starts the commands of a ceremony.
 #[async_trait]
 pub trait CommandRunner: Send {
-    /// Returns the text by which an error message names a command.
-    fn describe(&self, command: &CeremonyCommand) -> String;
-
     /// Runs a command in this absolute folder. The error says how the command ended.
     async fn run(&mut self, command: &CeremonyCommand, folder: &Path) -> io::Result<()>;
 }
@@ -222,10 +219,10 @@ async fn run_step(
     let Err(mut why) = run_command(command, root, runner).await else { return Ok(()) };
     if let Some(fallback) = fallback {
         let Err(second) = run_command(fallback, root, runner).await else { return Ok(()) };
-        why = format!("{why}\nits alternative {} has failed too: {second}", runner.describe(fallback));
+        why = format!("{why}\nits alternative {fallback} has failed too: {second}");
     }
     let hint = command.hint.as_ref().map_or_default(|hint| format!("\nhint: {hint}"));
-    Err(CeremonyError::Command { command: runner.describe(command), why: why + &hint })
+    Err(CeremonyError::Command { command: command.to_string(), why: why + &hint })
 }
 
 /// Runs one command. The error says how it has ended.

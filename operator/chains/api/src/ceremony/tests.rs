@@ -11,10 +11,6 @@ struct Mock;
 
 #[async_trait]
 impl CommandRunner for Mock {
-    fn describe(&self, command: &CeremonyCommand) -> String {
-        command.template.clone()
-    }
-
     async fn run(&mut self, command: &CeremonyCommand, folder: &Path) -> io::Result<()> {
         match command.words[1].as_str() {
             "hang" => std::future::pending().await,
@@ -74,7 +70,7 @@ async fn a_command_that_fails_or_hangs_is_named_with_its_hint() {
     let root = tempfile::tempdir().unwrap();
     for (argument, why) in [("fail", "exit code 7"), ("hang", "it did not end within 300s")] {
         let error = job("node", argument).run(root.path(), &mut Mock).await.unwrap_err();
-        assert_eq!(error.to_string(), format!("it of `setup` has failed: {why}\nhint: try again"));
+        assert_eq!(error.to_string(), format!("`it` of `setup` has failed: {why}\nhint: try again"));
     }
 }
 
@@ -91,7 +87,7 @@ async fn an_alternative_runs_only_after_a_failure() {
     assert_eq!((run("x", "fail").await, run("fail", "x").await), (Ok(()), Ok(())));
     let error = run("fail", "fail").await.unwrap_err();
     assert!(
-        error.ends_with("7\nits alternative other has failed too: exit code 7\nhint: try again"),
+        error.ends_with("7\nits alternative `other` has failed too: exit code 7\nhint: try again"),
         "{error}"
     );
 }

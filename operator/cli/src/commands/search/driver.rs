@@ -154,7 +154,7 @@ impl Driver<'_> {
         is_interrupted: bool,
     ) -> Result<()> {
         let Done { job, slot, lasted, finished, .. } = done;
-        let Finished { outcome, has_report, first_start } = finished?;
+        let Finished { outcome, has_report, first_start, .. } = finished?;
         if is_interrupted && outcome.verdict.phase != Phase::Failed {
             return Ok(());
         }
@@ -276,7 +276,14 @@ impl Driver<'_> {
 
     fn view<'a>(&'a self, search: &'a Search) -> View<'a> {
         let kinds = self.generator.map_or_default(Generator::kinds);
-        View { title: &self.title, search, seed: self.seed, kinds, warnings: &self.warnings }
+        View {
+            title: &self.title,
+            search,
+            seed: self.seed,
+            kinds,
+            warnings: &self.warnings,
+            secrets: self.folder.secrets(),
+        }
     }
 }
 

@@ -9,7 +9,7 @@ mod subject;
 use anyhow::Result;
 use netsplit_explore::{Case, Generator, Kind, Limits, Search, Unproven};
 use netsplit_plan::experiment::ExitCode;
-use netsplit_report::search::{Earlier, Folder, known};
+use netsplit_report::search::{Earlier, Folder, Masks, known};
 use netsplit_spec::{Testnet, format_duration};
 use serde_json::json;
 
@@ -54,7 +54,8 @@ pub async fn explore(target: &dyn Target, args: &ExploreArgs) -> Result<ExitCode
     }
     let testnet = generator.testnet().clone();
     let unavailable = unavailable_kinds(target, generator, &testnet).await?;
-    let folder = Folder::open(&args.report, subject.identity())?;
+    let folder =
+        Folder::open(&args.report, subject.identity(), Masks::of(&subject.testnet, &subject.experiments))?;
     let mut search = resumed(&folder)?.unwrap_or_default();
     search.accept(known.unwrap_or_default());
     if search.is_over() {
@@ -140,11 +141,12 @@ pub async fn shrink(target: &dyn Target, args: &ShrinkArgs) -> Result<ExitCode> 
     let testnet = request.find_testnet()?;
     request.validate(&testnet)?;
     let experiment = request.asked.experiment;
-    let testnet = choice::for_new(testnet, &[&experiment], target.kind())?;
+    let testnet = choice::for_new(testnet, target.kind())?;
     checks::ensure(&experiment, &testnet, target.kind())?;
     target.check(&testnet).await?;
     images::prepare(&testnet, Need::Upgrades(&experiment), None).await?;
-    let folder = Folder::open(&args.report, json!({ "testnet": testnet, "experiment": experiment }))?;
+    let masks = Masks::of(&testnet, std::slice::from_ref(&experiment));
+    let folder = Folder::open(&args.report, json!({ "testnet": testnet, "experiment": experiment }), masks)?;
     let title = format!("shrink {}", experiment.name);
     let search = match resumed(&folder)? {
         Some(search) if !search.is_over() => search,

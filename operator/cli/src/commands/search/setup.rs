@@ -8,7 +8,7 @@ use netsplit_explore::Case;
 use netsplit_host::shell::quoted;
 use netsplit_plan::{PlannedNode, TestnetPlan, plan_testnet};
 use netsplit_report::search::Setup;
-use netsplit_spec::{FaultKind, Testnet, format_duration};
+use netsplit_spec::{FaultKind, Testnet, format_duration, secrets::Secrets};
 
 use crate::chains;
 
@@ -22,6 +22,41 @@ const MAX_WIDTH: usize = 1_000;
 pub fn describe(case: &Case, own: &Testnet, timeout: Option<Duration>) -> Result<Setup> {
     let testnet = case.testnet(own);
     let plan = plan_testnet(&testnet);
+    let chain = chains::of(&plan)?;
+    let masked = Secrets::of(&testnet).masked(&testnet)?;
+    let commands = match commands(&masked) {
+        // A template may compute something from a secret, which fails for its mask.
+        Err(_) if masked != testnet => {
+            vec!["# The commands are left out, because they depend on a secret.".to_owned()]
+        }
+        commands => commands?,
+    };
+    let upgrades = case.experiment.faults.iter().filter_map(|fault| match &fault.kind {
+        FaultKind::Upgrade { to, .. } => Some(Program::named(to.program.as_ref()?, None, "Experiment")),
+        _ => None,
+    });
+    let mut variables = BTreeMap::new();
+    // These variables select only the host's programs.
+    let programs = chain.programs(&plan)?.into_iter().chain(upgrades).filter(|_| !testnet.in_images);
+    for name in programs.filter_map(|program| program.variable) {
+        if let Some(file) = std::env::var_os(&name).filter(|file| !file.is_empty()) {
+            variables.insert(name, std::path::absolute(file)?.display().to_string());
+        }
+    }
+    if crate::images::choice::overrides_images(&case.experiment, &testnet) {
+        variables.insert(crate::images::choice::VARIABLE.to_owned(), "never".to_owned());
+    }
+    Ok(Setup {
+        summary: summary(&testnet, &plan),
+        commands,
+        variables: variables.into_iter().collect(),
+        timeout,
+    })
+}
+
+/// Returns the commands that prepare and start the nodes.
+fn commands(testnet: &Testnet) -> Result<Vec<String>> {
+    let plan = plan_testnet(testnet);
     let chain = chains::of(&plan)?;
     let host = |node: &PlannedNode| {
         NodeHost::local(
@@ -43,24 +78,7 @@ pub fn describe(case: &Case, own: &Testnet, timeout: Option<Duration>) -> Result
         commands.extend(send.and_then(|call| api_call("A transaction is sent", call)));
         commands.extend(declared.block.get.as_ref().and_then(|call| api_call("A block is read", call)));
     }
-    let upgrades = case.experiment.faults.iter().filter_map(|fault| match &fault.kind {
-        FaultKind::Upgrade { to, .. } => Some(Program::named(to.program.as_ref()?, None, "Experiment")),
-        _ => None,
-    });
-    let mut variables = BTreeMap::new();
-    // These variables select only the host's programs.
-    let programs = chain.programs(&plan)?.into_iter().chain(upgrades).filter(|_| !testnet.in_images);
-    for name in programs.filter_map(|program| program.variable) {
-        if let Some(file) = std::env::var_os(&name).filter(|file| !file.is_empty()) {
-            variables.insert(name, std::path::absolute(file)?.display().to_string());
-        }
-    }
-    Ok(Setup {
-        summary: summary(&testnet, &plan),
-        commands,
-        variables: variables.into_iter().collect(),
-        timeout,
-    })
+    Ok(commands)
 }
 
 fn summary(testnet: &Testnet, plan: &TestnetPlan) -> String {

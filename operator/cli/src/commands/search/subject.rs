@@ -42,13 +42,9 @@ impl Subject {
         Self::new(testnet, settings, experiments)
     }
 
-    /// Decides for the whole search whether it runs in images. Upgrades that the search can do without have no say.
+    /// Decides for the whole search whether it runs in images.
     pub fn with_choice(self, place: Place) -> Result<Self> {
-        let is_optional = self.generator.can_do_without_unprovable_kinds();
-        let upgrades: Vec<Experiment> = self.generator.upgrade_examples().filter(|_| !is_optional).collect();
-        let checked = self.experiments.iter().filter(|one| Generator::checks_in(one).next().is_some());
-        let experiments: Vec<&Experiment> = checked.chain(&upgrades).collect();
-        let testnet = choice::for_new(self.testnet, &experiments, place)?;
+        let testnet = choice::for_new(self.testnet, place)?;
         // The generator has a copy of the testnet, and the upgrade between two groups depends on the decision.
         Self::new(testnet, self.settings, self.experiments)
     }

@@ -9,7 +9,7 @@ use netsplit_spec::{Document, Renames};
 use super::*;
 use crate::{
     logs::Log,
-    search::{Earlier, Folder, STATE},
+    search::{Earlier, Folder, Masks, STATE},
 };
 
 /// Returns a search that shrinks three power losses, after runs with these results.
@@ -38,7 +38,7 @@ fn folder_with_finding(dir: &Path, mut outcome: RunOutcome) -> Folder {
         bytes: format!("this is {node}\n").into(),
     });
     outcome.logs = logs::summarize(&logs, true);
-    let folder = Folder::open(dir, serde_json::Value::Null).unwrap();
+    let folder = Folder::open(dir, serde_json::Value::Null, Masks::default()).unwrap();
     crate::write_in_suite(&folder.running(1), &outcome, &about::tests::about(), &logs).unwrap();
     folder.add_finding(1, 1).unwrap();
     folder
