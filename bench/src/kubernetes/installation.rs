@@ -146,10 +146,11 @@ impl Testnet<'_> {
         .collect()
     }
 
-    /// Returns the YAML of an Experiment that partitions the two halves until it is deleted.
+    /// Returns the YAML of a manual fault that partitions the two halves until it is deleted.
     pub fn partition(&self, name: &str, halves: (&[String], &[String])) -> String {
         format!(
-            "apiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {{name: {name}}}\nspec:\n  testnet: {}\n  \
+            "apiVersion: netsplit.dev/v1alpha1\nkind: Experiment\n\
+             metadata: {{name: {name}, labels: {{netsplit.dev/made-by: hand}}}}\nspec:\n  testnet: {}\n  \
              faults: [{{at: 0s, for: 1h, partition: [[{}], [{}]]}}]\n",
             self.name,
             halves.0.join(", "),

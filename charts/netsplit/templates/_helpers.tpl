@@ -126,7 +126,8 @@ namespace leaves its ClusterRoles behind, so another release counts only if its 
 - apiGroups: [""]
   resources: [services, configmaps]
   verbs: [list, watch, create, patch, delete]
-# list: also reads the result of a Chain's `setup`. delete: secrets of removed groups.
+# list: also reads the result of a Chain's `setup`, and the Secrets that a spec refers to.
+# delete: secrets of removed groups.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [list, watch, create, patch, delete]

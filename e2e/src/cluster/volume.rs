@@ -20,6 +20,16 @@ impl Cluster {
         ));
         Volume { cluster: self, name: volume }
     }
+
+    /// Makes the volumes of a testnet with `storage: 64Mi`, because only root can write to those that our own cluster
+    /// provisions. A user's cluster needs none.
+    pub fn volumes(&self, namespace: &str, testnet: &str, nodes: &[&str]) -> Vec<Volume<'_>> {
+        let of_node = |node| {
+            let name = format!("data-{testnet}-{node}");
+            self.volume(&Claim { namespace, name: &name, class: "standard", size: "64Mi" })
+        };
+        nodes.iter().filter(|_| self.slot.is_some()).map(of_node).collect()
+    }
 }
 
 /// The claim for which a volume is created.

@@ -340,9 +340,14 @@ pub fn experiment(name: &str, spec: &str) -> String {
     )
 }
 
-/// Returns an experiment with the example's partition and no expectations.
+/// Returns a manual fault, which is not judged, and which may overlap with other experiments.
+pub fn manual_fault(name: &str, spec: &str) -> String {
+    experiment(name, spec).replacen("metadata: {", "metadata: {labels: {netsplit.dev/made-by: hand}, ", 1)
+}
+
+/// Returns the example's partition as a manual fault.
 pub fn partition(name: &str, lasts: &str) -> String {
-    experiment(
+    manual_fault(
         name,
         &format!(
             "faults: [{{at: 0s, for: {lasts}, partition: [[validator-0, validator-1, full-0], [validator-2, \

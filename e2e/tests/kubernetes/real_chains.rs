@@ -29,7 +29,7 @@ fn the_quickstart_passes_as_it_is_written() {
     assert_eq!(phase, "Passed", "{status}");
 }
 
-/// The images have no shell, and the names that the examples use, so the examples run unchanged.
+/// The images have no shell, and the names that the commands of the guide give to the examples.
 #[test]
 fn the_cluster_commands_of_the_cosmos_guide_pass() {
     let Some(place) = Namespaced::new("cosmos") else { return };
@@ -38,7 +38,7 @@ fn the_cluster_commands_of_the_cosmos_guide_pass() {
     for (tag, program) in [("v1", "wasmd"), ("v2", "wasmd-v2")] {
         let [program, shared] = [program, library.as_str()].map(|name| built.with_file_name(name));
         let files = [(program.as_path(), "wasmd".to_owned()), (shared.as_path(), library.clone())];
-        place.here.cluster.load_image(&format!("registry.example/wasmd:{tag}"), &files, "1025:1025");
+        place.here.cluster.load_image(&format!("hub.example/wasmd:{tag}"), &files, "1025:1025");
     }
     // The volumes that the test cluster provisions ignore `fsGroup`, so the images' user could not write there.
     let _volumes = [0, 1, 2, 3].map(|node| {
@@ -52,9 +52,11 @@ fn the_cluster_commands_of_the_cosmos_guide_pass() {
     lab.write("cosmos-state-sync.yaml", include_str!("../../../examples/cosmos-state-sync.yaml"));
     let commands: Vec<_> =
         GUIDE.lines().filter_map(|line| line.strip_prefix("    netsplit --on kubernetes ")).collect();
-    assert_eq!(commands, ["run cosmos.yaml", "run cosmos-upgrade.yaml", "run cosmos-state-sync.yaml"]);
+    let files: Vec<_> = commands.iter().filter_map(|command| command.split(' ').nth(1)).collect();
+    assert_eq!(files, ["cosmos.yaml", "cosmos-upgrade.yaml", "cosmos-state-sync.yaml"]);
     for command in commands {
-        let ended = lab.start(&command.split_whitespace().collect::<Vec<_>>()).wait(RUN_LIMIT);
+        let words: Vec<_> = command.split_whitespace().map(|word| word.trim_matches('\'')).collect();
+        let ended = lab.start(&words).wait(RUN_LIMIT);
         println!("{}{}", ended.stderr, ended.stdout);
         assert_eq!(ended.code, Some(exit::PASSED), "{command}");
         place.nothing_left();
@@ -77,8 +79,9 @@ fn the_devnet_passes_a_split_with_an_image_for_each_client() {
     let lab = place.lab();
     let file = lab.write("ethereum-devnet.yaml", include_str!("../../../examples/ethereum-devnet.yaml"));
     // The default is for one machine, where no pod has to be scheduled and started.
-    let start = "spec.chain.parameters.startWithin=90s";
-    let ended = lab.start(&["run", &file, "--set", start]).wait(2 * RUN_LIMIT);
+    let parameters = "spec.chain.parameters={startWithin: 90s, gethImage: 'registry.example/geth:v1', \
+                      beaconImage: 'registry.example/beacon-chain:v1', validatorImage: 'registry.example/validator:v1'}";
+    let ended = lab.start(&["run", &file, "--set", parameters]).wait(2 * RUN_LIMIT);
     println!("{}{}", ended.stderr, ended.stdout);
     assert_eq!(ended.code, Some(exit::PASSED));
     place.nothing_left();
@@ -110,8 +113,9 @@ fn ethereum_passes_a_split_with_an_image_for_each_client() {
     let lab = place.lab();
     let file = lab.write("ethereum.yaml", include_str!("../../../examples/ethereum.yaml"));
     // The default needs two free cores, and the cluster runs on the same machine.
-    let start = "spec.chain.parameters.startWithin=2m";
-    let ended = lab.start(&["run", &file, "--set", start]).wait(2 * RUN_LIMIT);
+    let parameters = "spec.chain.parameters={startWithin: 2m, gethImage: 'registry.example/geth:v1', \
+                      lodestarImage: 'registry.example/lodestar:v1'}";
+    let ended = lab.start(&["run", &file, "--set", parameters]).wait(2 * RUN_LIMIT);
     println!("{}{}", ended.stderr, ended.stdout);
     assert_eq!(ended.code, Some(exit::PASSED));
     place.nothing_left();

@@ -15,16 +15,16 @@ use kube::{
     api::{DeleteParams, ListParams, PostParams, Preconditions},
 };
 use netsplit_backend::NodeState;
-use netsplit_backend_kubernetes::{TESTNET_LABEL, pod_state};
+use netsplit_backend_kubernetes::{Sources, TESTNET_LABEL, pod_state};
 use netsplit_chain_api::{Catalog, Connector, Io, Network};
-use netsplit_controller::plain::MADE_BY;
+use netsplit_controller::{PODS_UP_TO_DATE, definitions::UPDATE_COMMAND, plain::MADE_BY};
 use netsplit_host::Usage;
 use netsplit_proto::control::RestartRequest;
 use netsplit_spec::{Testnet, crd};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, sleep};
 
-use super::{log_history::RecordedLogs, node_faults::node_faults, operator};
+use super::{log_history::RecordedLogs, node_faults::node_faults, operator, secrets, strict};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for a deleted object to disappear, which includes the grace period of pods.
@@ -82,7 +82,7 @@ impl Cluster {
             .map_err(|error| Usage(format!("no cluster is configured: {error} (set KUBECONFIG)")))?;
         config.connect_timeout = Some(CONNECT_TIMEOUT);
         let namespace = namespace.unwrap_or_else(|| config.default_namespace.clone());
-        let client = Client::try_from(config).context("cannot create a client for the cluster")?;
+        let client = strict::client(config).context("cannot create a client for the cluster")?;
         Ok(Self::new(client, namespace, catalog))
     }
 
@@ -119,6 +119,12 @@ impl Cluster {
                     self.namespace
                 )
             }
+            kube::Error::Api(status) if strict::is_refusal(status) => Usage(format!(
+                "{what}, because the cluster's custom resource definitions are older than this netsplit: {}\nupdate \
+                 them with the files of this release: `{UPDATE_COMMAND}`",
+                status.message
+            ))
+            .into(),
             // The object itself is invalid.
             kube::Error::Api(status) if matches!(status.code, 400 | 422) => {
                 Usage(status.message.clone()).into()
@@ -138,9 +144,17 @@ impl Cluster {
 
     pub async fn create<K>(&self, api: &Api<K>, object: &K) -> Result<K>
     where
-        K: Resource + Clone + Serialize + DeserializeOwned + Debug,
+        K: Resource<DynamicType = ()> + Clone + Serialize + DeserializeOwned + Debug,
     {
-        let made = api.create(&PostParams::default(), object).await;
+        self.create_with(api, object, &crd::SecretValues::new()).await
+    }
+
+    /// Creates an object together with the Secrets that it refers to.
+    pub async fn create_with<K>(&self, api: &Api<K>, object: &K, values: &crd::SecretValues) -> Result<K>
+    where
+        K: Resource<DynamicType = ()> + Clone + Serialize + DeserializeOwned + Debug,
+    {
+        let made = self.write_with(values, api.create(&PostParams::default(), object)).await?;
         made.map_err(|error| self.explain(error, "cannot create the object"))
     }
 
@@ -149,10 +163,18 @@ impl Cluster {
         let api = self.testnets();
         let explain = |error| self.explain(error, "cannot change the testnet");
         let mut there = api.get(&wanted.name).await.map_err(explain)?;
-        there.set_spec(wanted).map_err(|error| {
+        // The operator's copy has references even if the object has the values themselves.
+        let accepted = there.status.as_ref().and_then(|status| status.accepted.as_ref());
+        let accepted =
+            accepted.and_then(|accepted| serde_json::from_str::<serde_json::Value>(&accepted.spec).ok());
+        let known = self.values_of(&(&there.spec, accepted), Sources::Generated).await?;
+        let (stored, values) = secrets::of_testnet(wanted, &known)?;
+        there.set_spec(&stored).map_err(|error| {
             Usage(format!("testnet `{}` cannot be converted to a Kubernetes object: {error}", wanted.name))
         })?;
-        api.replace(&wanted.name, &PostParams::default(), &there).await.map_err(explain).map(drop)
+        let written =
+            self.write_with(&values, api.replace(&wanted.name, &PostParams::default(), &there)).await?;
+        written.map(drop).map_err(explain)
     }
 
     /// Deletes the object with this name and UID, and waits until it is gone.
@@ -319,7 +341,7 @@ impl Cluster {
 /// false in normal operation.
 fn obstacles(conditions: &[crd::Condition]) -> String {
     let is_one = |condition: &&crd::Condition| {
-        ["Accepted", "Ready"].contains(&condition.type_.as_str())
+        ["Accepted", "Ready", PODS_UP_TO_DATE].contains(&condition.type_.as_str())
             && condition.status != crd::ConditionStatus::True
     };
     let messages = conditions.iter().filter(is_one).map(|condition| condition.message.as_str());
@@ -331,7 +353,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_accepted_and_ready_are_obstacles() {
+    fn conditions_that_are_normally_false_are_no_obstacles() {
         let condition = |(type_, status, message): (&str, bool, &str)| crd::Condition {
             type_: type_.to_owned(),
             status: status.into(),

@@ -8,15 +8,19 @@ use std::{
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use async_trait::async_trait;
+use netsplit_backend_kubernetes::Sources;
 use netsplit_chain_api::Connector;
 use netsplit_cli_base::targets::{Handle, Links, Page, RequestedExperiment, Updates};
-use netsplit_controller::object_size;
+use netsplit_controller::{PODS_RUN_OTHER_SPEC, PODS_UP_TO_DATE, object_size};
 use netsplit_engine::changes::Difference;
 use netsplit_host::Usage;
 use netsplit_proto::control::{
     AddFaultRequest, ExperimentEvent, Fault, HealRequest, LoadProgress, Node, RestartRequest, RunLoadRequest,
 };
-use netsplit_spec::{Problems, Testnet, crd};
+use netsplit_spec::{
+    Problems, Testnet,
+    crd::{self, SecretFields},
+};
 use parking_lot::Mutex;
 
 use super::{
@@ -91,6 +95,15 @@ impl Applied {
     }
 }
 
+/// Prints which pods have not received a change, because their data would be lost.
+fn print_pending(object: &crd::Testnet) {
+    for condition in object.status.iter().flat_map(|status| &status.conditions) {
+        if condition.type_ == PODS_UP_TO_DATE && condition.status == crd::ConditionStatus::False {
+            eprintln!("note: {}", condition.message);
+        }
+    }
+}
+
 #[async_trait(?Send)]
 impl Handle for Applied {
     async fn diagnosis(&self) -> String {
@@ -104,7 +117,7 @@ impl Handle for Applied {
     }
 
     async fn current_spec(&self) -> Result<Testnet> {
-        self.spec().cloned()
+        self.cluster.revealed(self.spec()?, Sources::Generated).await
     }
 
     async fn page(&self) -> Result<Page> {
@@ -116,7 +129,7 @@ impl Handle for Applied {
     }
 
     async fn change(&self, _file: &str, wanted: &Testnet, _differences: &[Difference]) -> Result<()> {
-        if has_another_chain(self.spec()?, wanted) {
+        if has_another_chain(&self.current_spec().await?, wanted) {
             let name = &self.name;
             let why = format!(
                 "testnet `{name}` runs with another Chain: `up --fresh` replaces it, and deletes its data"
@@ -127,18 +140,22 @@ impl Handle for Applied {
             .map_err(|why| Usage(format!("testnet `{}` cannot be changed: {why}", self.name)))?;
         let in_use = self.spec()?.chain_names();
         for added in wanted.group_declarations.iter().filter(|chain| !in_use.contains(&chain.name.as_str())) {
-            self.cluster.provide(added, &self.name).await?;
+            self.cluster.provide(added, &self.name, &SecretFields::of(wanted)).await?;
         }
         // The API server rejects changes to immutable fields, with the messages from the schema.
         self.cluster.change(wanted).await?;
-        if wanted.declaration.is_none() {
-            return Ok(());
-        }
         // Only the operator can tell whether a change fits a Chain's parameters and the result of its `setup`.
         let deadline = Instant::now() + ACCEPTED_WITHIN;
         loop {
             let object = self.unless_refused().await?;
-            if object.status.and_then(|status| status.observed_generation) == object.metadata.generation {
+            let is_final = |condition: &crd::Condition| {
+                let is_stalled =
+                    condition.type_ == "Stalled" && condition.status == crd::ConditionStatus::True;
+                (condition.type_ == "Ready" || is_stalled)
+                    && condition.observed_generation == object.metadata.generation
+            };
+            if object.status.iter().flat_map(|status| &status.conditions).any(is_final) {
+                print_pending(&object);
                 return Ok(());
             }
             if Instant::now() >= deadline {
@@ -162,7 +179,19 @@ impl Handle for Applied {
             };
             let conditions = || object.status.iter().flat_map(|status| &status.conditions);
             if conditions().any(is_ready) && !conditions().any(is_rolling) {
+                print_pending(&object);
                 return Ok(());
+            }
+            let is_held_back = |condition: &&crd::Condition| {
+                condition.reason == PODS_RUN_OTHER_SPEC
+                    && condition.observed_generation == object.metadata.generation
+            };
+            if let Some(kept) = conditions().find(is_held_back) {
+                let why = format!(
+                    "the count is changed, but the other nodes do not know their new peers: {}",
+                    kept.message
+                );
+                return Err(Usage(why).into());
             }
             tokio::time::sleep(LOOK_EVERY.0).await;
         }
@@ -204,7 +233,7 @@ impl Handle for Applied {
     }
 
     async fn load(&self, request: RunLoadRequest) -> Result<Updates<LoadProgress>> {
-        load::begin(&self.cluster, self.spec()?, request).await
+        load::begin(&self.cluster, &self.cluster.revealed(self.spec()?, Sources::All).await?, request).await
     }
 
     async fn restart(&self, request: RestartRequest) -> Result<()> {

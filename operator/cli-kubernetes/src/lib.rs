@@ -40,14 +40,16 @@ mod page;
 pub mod pod_agent;
 pub mod pod_setup;
 mod run;
+mod secrets;
 mod state;
+mod strict;
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use async_trait::async_trait;
 use futures::{StreamExt as _, stream};
-use netsplit_backend_kubernetes::TESTNET_LABEL;
+use netsplit_backend_kubernetes::{Sources, TESTNET_LABEL};
 use netsplit_chain_api::{ArtifactsError, Catalog};
 use netsplit_cli_base::{
     shutdown::Interrupt,
@@ -57,7 +59,10 @@ use netsplit_controller::object_size;
 use netsplit_host::Usage;
 use netsplit_plan::plan_testnet;
 use netsplit_proto::control::Testnet as State;
-use netsplit_spec::{Testnet, crd};
+use netsplit_spec::{
+    Testnet,
+    crd::{self, SecretFields},
+};
 use netsplit_supervisor::options::Observe;
 
 pub use self::applied_chains::{AppliedChains, ChainLookup};
@@ -166,13 +171,14 @@ impl Target for Kubernetes {
             interrupt.unless_signalled(ensure_replaceable(&self.0, &name)).await??;
             interrupt.unless_signalled(self.take_down(&name, false)).await??;
         }
-        let object = crd::Testnet::of(testnet).map_err(|error| {
+        let (stored, values) = secrets::of_testnet(testnet, &crd::SecretValues::new())?;
+        let object = crd::Testnet::of(&stored).map_err(|error| {
             Usage(format!("testnet `{name}` cannot be converted to a Kubernetes object: {error}"))
         })?;
         for declaration in testnet.chain_copies() {
-            self.0.provide(declaration, &name).await?;
+            self.0.provide(declaration, &name, &SecretFields::of(testnet)).await?;
         }
-        let object = self.0.create(&self.0.testnets(), &object).await?;
+        let object = self.0.create_with(&self.0.testnets(), &object, &values).await?;
         let handle = Box::new(Applied::created(&self.0, &object, testnet)?);
         Ok(Launched {
             name: name.clone(),
@@ -306,7 +312,10 @@ async fn state_of(
         let failed = match cluster.testnets().get_opt(name).await {
             Ok(None) => bail!("testnet `{name}` was deleted"),
             Ok(Some(object)) => {
-                if object.running().is_ok_and(|running| has_another_chain(&running, testnet)) {
+                if let Ok(running) = object.running()
+                    && has_another_chain(&running, testnet)
+                    && has_another_chain(&cluster.revealed(&running, Sources::Generated).await?, testnet)
+                {
                     bail!(
                         "the Chain `{}` was replaced while testnet `{name}` started",
                         testnet.chain.as_str()
@@ -334,16 +343,26 @@ async fn state_of(
     }
 }
 
-/// Fails if the testnet only lacks the result of its `setup`, or its genesis time. Its nodes still have their
-/// data, and both can be restored.
+/// Fails if the nodes of a refused testnet still have data, which would be deleted with it. That includes a testnet
+/// that only lacks the result of its `setup`, or its genesis time, since both can be restored.
 async fn ensure_replaceable(cluster: &Cluster, name: &str) -> Result<()> {
     let object = cluster.testnets().get_opt(name).await;
     let object = object.map_err(|error| cluster.explain(error, "cannot read the testnet"))?;
-    let conditions = object.and_then(|object| object.status).unwrap_or_default().conditions;
-    match conditions.iter().find(|condition| matches!(&*condition.reason, "SetupLost" | "GenesisLost")) {
-        Some(lost) => bail!("testnet `{name}` exists, but {}", lost.message),
-        None => Ok(()),
+    let object = object.filter(|object| object.metadata.deletion_timestamp.is_none());
+    let status = object.and_then(|object| object.status).unwrap_or_default();
+    let with_reason = |reasons: &[&str]| status.conditions.iter().find(|it| reasons.contains(&&*it.reason));
+    if let Some(lost) = with_reason(&["SetupLost", "GenesisLost"]) {
+        bail!("testnet `{name}` exists, but {}", lost.message);
     }
+    if status.final_height > 0 && with_reason(&[crd::TestnetStatus::LATE_FOR_GENESIS]).is_none() {
+        bail!(
+            "testnet `{name}` has blocks, but the operator refuses it: {}\ncorrect it with `kubectl -n {} edit \
+             testnets.netsplit.dev/{name}`, or delete it with its data: `down -t {name}`",
+            status.problem.unwrap_or_default(),
+            cluster.namespace
+        );
+    }
+    Ok(())
 }
 
 fn has_another_chain(running: &Testnet, wanted: &Testnet) -> bool {
@@ -361,20 +380,21 @@ mod tests {
 
     #[tokio::test]
     async fn a_failed_testnet_is_replaced_unless_it_can_be_restored() {
-        let refusal = async |reason: &str| {
+        let refusal = async |reason: &str, height: u64| {
             let condition = json!({
                 "type": "Ready", "status": "False", "reason": reason, "message": "restore it",
                 "lastTransitionTime": "2026-01-01T00:00:00Z",
             });
             let object = json!({
                 "apiVersion": netsplit_spec::API_VERSION, "kind": "Testnet", "metadata": { "name": "net" },
-                "spec": {}, "status": { "conditions": [condition] },
+                "spec": {}, "status": { "conditions": [condition], "finalHeight": height },
             });
             let cluster = mock::cluster(move |_, _, _| mock::ok(&object));
             ensure_replaceable(&cluster, "net").await.err().map(|error| error.to_string())
         };
-        assert_eq!(refusal("SetupLost").await.unwrap(), "testnet `net` exists, but restore it");
-        assert!(refusal("GenesisLost").await.is_some());
-        assert_eq!(refusal("SetupFailed").await, None);
+        assert_eq!(refusal("SetupLost", 0).await.unwrap(), "testnet `net` exists, but restore it");
+        assert!(refusal("GenesisLost", 0).await.is_some());
+        assert_eq!(refusal("SetupFailed", 0).await, None);
+        assert!(refusal("Invalid", 7).await.unwrap().contains("has blocks"));
     }
 }

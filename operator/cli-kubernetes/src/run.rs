@@ -9,7 +9,10 @@ use netsplit_cli_base::targets::{RequestedExperiment, Updates};
 use netsplit_controller::plain::{BEGINS_WITH_TESTNET, MADE_BY};
 use netsplit_host::Usage;
 use netsplit_proto::control::ExperimentEvent;
-use netsplit_spec::{Testnet, crd};
+use netsplit_spec::{
+    Testnet,
+    crd::{self, SecretFields},
+};
 use tokio::{sync::mpsc, time::sleep};
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -17,6 +20,7 @@ use super::{
     api::Cluster,
     follow::Follower,
     operator::{self, FirstReconcile},
+    secrets::hidden,
 };
 
 /// The number of events that can be queued for a slow reader.
@@ -41,7 +45,9 @@ pub async fn begin(
         .map_err(|problems| Usage(problems.to_string()))?;
     operator::ensure(cluster).await?;
     delete_finished(cluster, &experiment.name).await?;
-    let mut object = object(experiment, "run")?;
+    let (stored, values) =
+        hidden(experiment, &experiment.name, &SecretFields::of(testnet), &crd::SecretValues::new())?;
+    let mut object = object(&stored, "run")?;
     if begins_with_testnet {
         object
             .metadata
@@ -49,7 +55,7 @@ pub async fn begin(
             .get_or_insert_default()
             .insert(BEGINS_WITH_TESTNET.to_owned(), "true".to_owned());
     }
-    let object = cluster.create(&cluster.experiments(), &object).await?;
+    let object = cluster.create_with(&cluster.experiments(), &object, &values).await?;
     let uid = object.metadata.uid.context("an object of the API server has a UID")?;
     let (sender, receiver) = mpsc::channel(PENDING_EVENTS);
     let (cluster, name, made) = (cluster.clone(), experiment.name.clone(), uid.clone());

@@ -6,7 +6,7 @@ use anyhow::Result;
 use futures::{StreamExt as _, stream};
 use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
 use netsplit_backend::NodeState;
-use netsplit_backend_kubernetes::{pod_address, pod_restarts, pod_state};
+use netsplit_backend_kubernetes::{Sources, pod_address, pod_restarts, pod_state};
 use netsplit_controller::{
     NO_FIRST_BLOCK, NODES_NOT_LISTENING, SETUP_RUNNING,
     plain::{MADE_BY, UNTIL_HEALED},
@@ -71,6 +71,8 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
         ..State::default()
     };
     let Ok(spec) = object.running() else { return Ok(state) };
+    // A declared chain's API may need credentials.
+    let spec = if spec.declaration.is_some() { cluster.revealed(&spec, Sources::All).await? } else { spec };
     let plan = plan_testnet(&spec).with_genesis_time(state.genesis_time);
     let ip_family = spec.ip_family.map(family);
     // A declared chain is unknown until the operator has accepted the testnet.

@@ -14,6 +14,7 @@
 pub mod by_hand;
 mod certificate;
 mod context;
+pub mod definitions;
 mod election;
 mod events;
 mod experiment;
@@ -60,6 +61,10 @@ pub const NODES_NOT_LISTENING: &str = "NodesNotListening";
 pub const NO_FIRST_BLOCK: &str = "NoFirstBlock";
 /// The reason of a testnet that is not ready because its Chain's `setup` is running.
 pub const SETUP_RUNNING: &str = "SetupRunning";
+/// The condition of a Testnet that says whether changes are pending for pods that the operator does not replace.
+pub const PODS_UP_TO_DATE: &str = "PodsUpToDate";
+/// The reason of that condition if a verdict on these pods would not be about the testnet's spec.
+pub const PODS_RUN_OTHER_SPEC: &str = "PodsRunOtherSpec";
 
 /// How the operator is run; the chart gives all of it.
 #[derive(Clone, Debug, Args)]

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use kube::{Api, api::ListParams};
+use kube::{Api, ResourceExt as _, api::ListParams};
 use netsplit_engine::faults::Shape;
 use netsplit_spec::{Experiment, FaultKind, Testnet, crd};
 
@@ -47,6 +47,12 @@ fn one_fault(testnet: &Testnet, word: &str, lasts: Duration, kind: FaultKind) ->
     }
 }
 
+/// Returns whether an Experiment is a manual fault or restart. Every other Experiment is judged.
+pub fn is_manual(object: &crd::Experiment) -> bool {
+    let made_by = object.labels().get(MADE_BY).map(String::as_str);
+    matches!(made_by, Some("hand" | "restart")) && !object.spec.has_expectations()
+}
+
 /// Lists the manual faults of a testnet, including those that are over.
 pub async fn made_by_hand(api: &Api<crd::Experiment>, testnet: &str) -> kube::Result<Vec<crd::Experiment>> {
     let mut all = api.list(&ListParams::default().labels(&format!("{MADE_BY}=hand"))).await?.items;
@@ -61,4 +67,25 @@ pub fn shape_of(testnet: &Testnet, object: &crd::Experiment) -> Option<Shape> {
 
 pub fn is_over(object: &crd::Experiment) -> bool {
     object.status.as_ref().is_some_and(|status| status.finished_at.is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_labelled_experiment_without_expectations_is_manual() {
+        for (labels, expect, expected) in [
+            (json!({}), json!([]), false),
+            (json!({ MADE_BY: "run" }), json!([]), false),
+            (json!({ MADE_BY: "hand" }), json!(["agreement"]), false),
+            (json!({ MADE_BY: "hand" }), json!([]), true),
+            (json!({ MADE_BY: "restart" }), json!([]), true),
+        ] {
+            let object = json!({ "metadata": { "labels": labels }, "spec": { "expect": expect } });
+            assert_eq!(is_manual(&serde_json::from_value(object.clone()).unwrap()), expected, "{object}");
+        }
+    }
 }

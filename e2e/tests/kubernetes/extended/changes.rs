@@ -1,8 +1,8 @@
 //! Scales a running testnet up and down.
 
-use netsplit_e2e::{Lab, until};
+use netsplit_e2e::{Edit as _, Lab, until};
 
-use crate::installed::{Installed, PATIENCE};
+use crate::installed::{Installed, PATIENCE, quickstart};
 
 /// Waits until no pod with an old template is left, and each group has its number of ready pods from
 /// `counts`.
@@ -23,11 +23,14 @@ fn until_rolled(here: &Installed<'_>, testnet: &str, counts: &[u32]) {
 }
 
 /// When several edits are made at once, none is lost and the last one wins. Each edit changes the nodes' list
-/// of peers, so their pods are replaced one after another.
+/// of peers, so their pods, which have volumes, are replaced one after another.
 #[test]
 fn a_running_testnet_can_be_scaled_up_and_down() {
     let here = Installed::shared("scaled");
-    here.quickstart();
+    let nodes = ["validator-0", "validator-1", "validator-2", "validator-3", "full-0", "full-1", "full-2"];
+    let _volumes = here.cluster.volumes(&here.namespace.name, "quickstart", &nodes);
+    here.namespace.apply(&quickstart().edited("  blockTime:", "  storage: 64Mi\n  blockTime:"));
+    here.wait_for("testnet/quickstart", "condition=Ready");
     let scale = |count: u32| {
         let patch =
             format!("--patch=[{{\"op\":\"replace\",\"path\":\"/spec/nodes/1/count\",\"value\":{count}}}]");

@@ -6,9 +6,9 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use netsplit_e2e::{Claim, Cluster, Edit as _, Volume, http_get, until, until_some};
+use netsplit_e2e::{Cluster, Edit as _, http_get, until, until_some};
 
-use crate::installed::{Installed, PATIENCE, checked_output, experiment, height_at, quickstart};
+use crate::installed::{Installed, PATIENCE, checked_output, height_at, manual_fault, quickstart};
 
 const ALONE: &str = "validator-0";
 const OTHERS: [&str; 5] = ["validator-1", "validator-2", "validator-3", "full-0", "full-1"];
@@ -64,26 +64,18 @@ impl Counter {
     }
 }
 
-fn volumes<'a>(here: &Installed<'a>) -> Vec<Volume<'a>> {
-    let of_node = |node: &&str| {
-        let name = format!("data-quickstart-{node}");
-        let namespace = &here.namespace.name;
-        here.cluster.volume(&Claim { namespace, name: &name, class: "standard", size: "64Mi" })
-    };
-    [ALONE].iter().chain(&OTHERS).map(of_node).collect()
-}
-
 #[test]
 fn a_pod_that_is_evicted_behind_a_cut_keeps_its_data_and_the_cut() {
     if !Cluster::is_ours_or("it looks into its pods from this machine") {
         return;
     }
     let here = Installed::shared("evicted");
-    let _volumes = volumes(&here);
+    let _volumes =
+        here.cluster.volumes(&here.namespace.name, "quickstart", &[&[ALONE], &OTHERS[..]].concat());
     here.namespace.apply(&quickstart().edited("  blockTime:", "  storage: 64Mi\n  blockTime:"));
     here.wait_for("testnet/quickstart", "condition=Ready");
     until("there is something to keep", PATIENCE, || here.height() >= 10);
-    here.namespace.apply(&experiment(
+    here.namespace.apply(&manual_fault(
         "alone",
         &format!("faults: [{{at: 0s, for: 1h, partition: [[{ALONE}], [{}]]}}]", OTHERS.join(", ")),
     ));

@@ -64,8 +64,8 @@ fn only_a_power_loss_reveals_an_answer_before_the_sync() {
 }
 
 #[test]
-fn a_declared_loss_of_recent_blocks_passes_and_is_named() {
-    run("declared-loss", |node, _| node.a_declared_loss_of_recent_blocks_passes_and_is_named());
+fn a_declared_loss_passes_unless_it_is_the_whole_chain() {
+    run("declared-loss", |node, _| node.a_declared_loss_passes_unless_it_is_the_whole_chain());
 }
 
 #[test]

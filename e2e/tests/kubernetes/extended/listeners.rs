@@ -107,6 +107,14 @@ fn a_power_loss_is_refused_until_the_testnet_has_the_field() {
 
     let patch = r#"--patch={"spec":{"interpose":{"disk":true}}}"#;
     here.namespace.ok(&["patch", "testnet/mock", "--type=merge", patch]);
+    here.wait_for("testnet/mock", "condition=PodsUpToDate=false");
+    let refused = lab.run(&["run", &file]);
+    assert!(
+        refused.code == Some(exit::USAGE) && refused.stderr.contains("delete pod mock-v-0"),
+        "{refused:#?}"
+    );
+    here.namespace.ok(&["delete", "pod", "mock-v-0"]);
+    here.wait_for("testnet/mock", "condition=PodsUpToDate");
     here.wait_for("testnet/mock", "condition=Ready");
     lab.passes(&file);
 }

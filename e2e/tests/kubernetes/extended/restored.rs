@@ -6,7 +6,7 @@ use std::time::Duration;
 use netsplit_e2e::{Claim, Cluster, Edit as _, until, until_some};
 use serde_json::{Value, json};
 
-use crate::installed::{Installed, PATIENCE, checked_output, experiment, height_at, testnet};
+use crate::installed::{Installed, PATIENCE, checked_output, experiment, height_at, manual_fault, testnet};
 
 const TESTNET: &str = "testnet/quickstart";
 const CLAIM: &str = "data-quickstart-validator-0";
@@ -116,7 +116,7 @@ fn what_had_finished_stays_finished() {
     finished["observedGeneration"] = 3.into();
 
     let cut = "faults: [{at: 0s, for: 1h, cut: {from: [validator-0], to: [validator-1]}}]";
-    here.namespace.apply(&experiment("cut", cut));
+    here.namespace.apply(&manual_fault("cut", cut));
     here.until_fault_is("cut", "proven");
     let stalled = here.height();
     write_status(&here, "experiment/cut", &finished);

@@ -5,13 +5,13 @@ use std::{path::PathBuf, time::Duration};
 use netsplit_node_shim::cpu_wait::CpuWait;
 use tokio::sync::watch;
 
-/// The maximum number of bytes from the beginning of a log that [`LogSink::opened`] receives.
-pub const LOG_BEGINNING_BYTES: u32 = 256 << 10;
-
 /// A receiver of a node's log. No method may block.
 pub trait LogSink: Send + Sync {
+    /// Returns the maximum number of bytes from the beginning of the log that [`Self::opened`] is to receive.
+    fn beginning_bytes(&self) -> u32;
+
     /// Reports that the log is open. Every later line is passed to the sink, and no earlier one. `beginning`
-    /// contains the first 256 KiB of the log, or is `None` if nothing was ever logged. `is_partial` is set if
+    /// contains the first bytes of the log, or is `None` if nothing was ever logged. `is_partial` is set if
     /// the backend knows that `beginning` lacks some of the earlier lines.
     fn opened(&self, beginning: Option<&[u8]>, is_partial: bool);
 

@@ -35,9 +35,7 @@ pub use backend::{
     LinksRequest, NodeArtifacts, NodeFile, NodePlace, NodeReport, NodeSignal, NodeState, NodeStatus,
     NodeStream, NodeSuspension, ProbeTotals, Proof, Setting, SettingSeen, Settings, SettingsSeen, Share,
 };
-pub use checks::{
-    LOG_BEGINNING_BYTES, LogAsks, LogSink, PortKind, ScriptExit, ScriptPort, ScriptRequest, ScriptSink,
-};
+pub use checks::{LogAsks, LogSink, PortKind, ScriptExit, ScriptPort, ScriptRequest, ScriptSink};
 pub use desired::{Applier, Desired, Ends, Observed, Parts};
 pub use netsplit_interposer as interposer;
 pub use netsplit_node_shim::{

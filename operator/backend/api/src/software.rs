@@ -28,6 +28,15 @@ pub struct Upgrade {
 }
 
 impl Upgrade {
+    /// Keeps the values of these variables out of [`Runs::options`].
+    #[must_use]
+    pub fn with_secrets(mut self, names: &[String]) -> Self {
+        if !names.is_empty() {
+            self.environment.push((upgrade::SECRETS_VARIABLE.to_owned(), names.join(",")));
+        }
+        self
+    }
+
     /// Returns the part of the upgrade that the sandbox, the shim or the launcher applies when it starts the
     /// process.
     pub fn of_command(&self) -> upgrade::Upgrade {

@@ -27,6 +27,7 @@ pub use self::holder::{Names, names, recorded_rules};
 use super::{
     config::{KubernetesConfig, MANAGER, SETUP_LABEL, TESTNET_LABEL},
     metadata::MetadataApi,
+    outdated::keeps_pods,
     render::Objects,
     versions::{Version, Versions, version_of},
 };
@@ -81,6 +82,10 @@ pub fn apply<'a>(client: &'a Client, objects: &'a Objects) -> BoxFuture<'a, Resu
         // each other, so that a testnet with several groups of validators keeps finalizing.
         let mut rolling = false;
         for set in &objects.stateful_sets {
+            if keeps_pods(set) {
+                versions.push(version_of(&put(&sets, owner, set).await?));
+                continue;
+            }
             let applied = put(&sets, owner, &with_rollout_partition(set, rolling)).await?;
             versions.push(version_of(&applied));
             rolling |= !is_settled(&applied);

@@ -21,12 +21,13 @@ use std::{
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::Pod};
-use kube::{Api, Client, api::DeleteParams};
+use kube::{Api, Client, ResourceExt as _, api::DeleteParams};
 use netsplit_backend::{
     Applier, Backend, BackendError, Desired, Ends, ExecExit, ExecStdio, LinksEvidence, LogAsks, LogSink,
     NodeArtifacts, NodePlace, NodeSignal, NodeStatus, NodeStream, Observed, ScriptExit, ScriptRequest,
     ScriptSink, SettingsSeen, Upgrade, interposer::points::Orders,
 };
+use netsplit_spec::crd::{SecretRef, SecretValues};
 use parking_lot::Mutex;
 use tokio::{net::TcpStream, sync::watch, task::JoinSet, time::timeout};
 
@@ -41,7 +42,9 @@ use super::{
     apply::{Applied, apply, delete_ours},
     config::KubernetesConfig,
     metadata::MetadataApi,
+    outdated::OutdatedPod,
     render::render,
+    secret_store::SecretStore,
     tables::{AgentStatus, TableHub, TestnetLinks},
     versions::{Versions, versions},
 };
@@ -194,6 +197,29 @@ impl KubernetesBackend {
         let config = self.config();
         let pods = self.pods.borrow();
         pods.listed.then(|| pods.live_uids(&config))
+    }
+
+    /// Returns the pods that are kept although they are outdated, or `None` until all pods have been listed.
+    pub fn outdated_pods(&self) -> Option<Vec<OutdatedPod>> {
+        let (config, sets, pods) = (self.config(), self.sets.lock(), self.pods.borrow());
+        let mut outdated = Vec::new();
+        for group in config.groups.iter().filter(|_| config.storage.is_none()) {
+            let name = config.set_name(&group.name);
+            let template = sets.iter().find(|set| set.name_any() == name).map(|set| &set.spec.template);
+            let started = (0..group.count).filter_map(|n| pods.started(&format!("{name}-{n}")));
+            outdated.extend(started.filter_map(|pod| OutdatedPod::of(pod, group, template)));
+        }
+        pods.listed.then_some(outdated)
+    }
+
+    /// Makes the values of an experiment's references available to its faults. See [`SecretStore::read_for`].
+    pub async fn keep_secrets(
+        &self,
+        wanted: &BTreeSet<SecretRef>,
+        written: &SecretValues,
+    ) -> Result<(), BackendError> {
+        let KubernetesConfig { namespace, owner, .. } = self.config();
+        SecretStore::new(&self.client, &namespace).read_for(&owner, wanted, written).await.map(drop)
     }
 
     /// Returns a receiver that is notified whenever a pod changes.

@@ -211,6 +211,8 @@ pub struct GroupSpec {
     pub sidecars: BTreeMap<String, (String, Option<String>)>,
     /// The program that the group specifies, which overrides the image's entry point.
     pub program: Option<String>,
+    /// A text that changes whenever the testnet's spec makes the nodes behave differently.
+    pub behaviour: String,
 }
 
 impl KubernetesConfig {

@@ -9,12 +9,14 @@
 //! * [`echo`] is what the pods of `netsplit doctor` run.
 //! * [`setup`] runs a chain's setup ceremony in a pod, and stores its result.
 //! * [`genesis`] pulls the images before a genesis time is chosen, and stores that time.
+//! * [`SecretStore`] reads and writes the Secrets that documents refer to.
 //! * [`parts`] carries files that are too large for one object.
 //!
 //! # Where to change what
 //!
 //! * `render/` defines how nodes are placed and started.
 //! * `apply/holder.rs` decides which objects belong to a testnet, and which are left alone.
+//! * `outdated.rs` keeps the pods whose data is on no volume, and tells what they lack.
 //! * `tables/` builds the tables that are sent to agents, in the protocol of `proto/proto/netsplit/agent`.
 //! * `tables/testnet/ends.rs` decides when a fault ends without an operator.
 //! * `backend/upgrades.rs` upgrades nodes.
@@ -29,9 +31,11 @@ mod dry_run;
 pub mod echo;
 pub mod genesis;
 mod metadata;
+mod outdated;
 pub mod parts;
 pub mod patcher;
 mod render;
+mod secret_store;
 pub mod setup;
 pub mod tables;
 mod tls;
@@ -45,10 +49,12 @@ pub use backend::{
 pub use config::{
     AGENT_CONTAINER, AGENT_PORT, Addresses, GROUP_LABEL, GroupSpec, INSTALL_COMMAND, Images,
     KubernetesConfig, NODE_CONTAINER, NODE_FOLDER, NamedPort, NodePorts, OwnImage, SHIM_PROGRAM, SHIM_SOCKET,
-    TESTNET_LABEL, TOKEN_AUDIENCE, TablesAddress,
+    TESTNET_LABEL, TOKEN_AUDIENCE, TablesAddress, sidecar_container,
 };
 pub use dry_run::would_take;
+pub use outdated::{OutdatedPod, stop_rollouts};
 pub use render::{Objects, RenderError, render, setup_pod};
+pub use secret_store::{SecretStore, Sources};
 pub use tables::{AgentStatus, ApiReviewer, PodIdentity, ReviewError, TableHub, TokenReviewer};
 pub use tls::TablesTls;
 pub use versions::{PutBack, Version, Versions, is_untouched, put_back};

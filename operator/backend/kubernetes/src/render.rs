@@ -37,6 +37,7 @@ use self::{
 };
 use super::{
     config::{APP, APP_LABEL, GROUP_LABEL, GroupSpec, KubernetesConfig, MANAGER, RULES_LABEL, TESTNET_LABEL},
+    outdated,
     parts::Files,
 };
 
@@ -149,7 +150,11 @@ pub fn render(config: &KubernetesConfig, nodes: &[NodeArtifacts]) -> Result<Obje
             objects.secrets.push(files::secret(config, config.set_name(&group.name), Some(group), &own));
         }
         objects.secrets.extend(own_parts);
-        objects.stateful_sets.push(stateful_set(config, group, &files, &parts));
+        let mut set = stateful_set(config, group, &files, &parts);
+        if config.storage.is_none() {
+            outdated::keep_pods_of(&mut set, group);
+        }
+        objects.stateful_sets.push(set);
     }
     Ok(objects)
 }
@@ -235,7 +240,7 @@ fn group_files<'a>(
 }
 
 /// Returns a digest of the nodes' files. A node reads its files only when it starts, so a changed digest
-/// replaces the group's pods, one at a time. Private files are left out, since they never change alone.
+/// makes the group's pods outdated. Private files are left out, since they never change alone.
 fn digest(members: &[&NodeArtifacts]) -> String {
     let public = members.iter().flat_map(|node| &node.files).filter(|file| file.mode & 0o044 != 0);
     let bytes = public.flat_map(|file| file.path.as_os_str().as_encoded_bytes().iter().chain(&file.contents));

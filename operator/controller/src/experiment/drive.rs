@@ -56,9 +56,8 @@ async fn drive(context: Arc<Context>, ready: Ready, cancel: CancellationToken) {
         let note = "this operator has resumed the run, because another operator began it".to_owned();
         context.publish_event(&reference, EventType::Normal, "Resumed", note).await;
     }
-    // An experiment without expectations draws no conclusion about the chain, and its faults also apply to
-    // new pods, so its pods may be replaced.
-    let witness = (!valid.expect.is_empty())
+    // A manual fault draws no conclusion about the chain, and also applies to new pods, so its pods may be replaced.
+    let witness = (!valid.is_manual)
         .then(|| Witness::new(Arc::clone(&backend), valid.nodes.clone(), status.state.as_deref()));
     let (events, mut progress) = mpsc::channel(PENDING_EVENTS);
     let running = run(session, valid, left, journal.writer(witness), events);

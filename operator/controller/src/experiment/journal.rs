@@ -200,7 +200,7 @@ impl Writer {
         let mut all = serde_json::to_value(state)?;
         if let Some(witness) = &mut self.witness
             && let (Some(all), Value::Object(kept)) =
-                (all.as_object_mut(), serde_json::to_value(witness.see(state.phase()))?)
+                (all.as_object_mut(), serde_json::to_value(witness.see(state))?)
         {
             all.extend(kept);
         }
@@ -250,10 +250,11 @@ impl netsplit_engine::experiment::Journal for Writer {
         }
     }
 
-    /// Invalidates the run if a pod was replaced or a machine was lost. A new pod may have lost its node's
-    /// data, or belong to another chain.
+    /// Invalidates the run if a pod was replaced, or a machine was lost or ran out of memory. A new pod may have
+    /// lost its node's data, or belong to another chain.
     fn add_to(&mut self, observed: &mut Observed) {
-        if let Some(problem) = self.witness.as_mut().and_then(Witness::problem) {
+        let testnet = &self.journal.session.plan.name;
+        if let Some(problem) = self.witness.as_mut().and_then(|it| it.problem(testnet, &observed.nodes)) {
             observed.spoiled.get_or_insert(problem);
         }
     }

@@ -1,14 +1,17 @@
 //! Reconciles Experiment objects, and takes each one to its verdict.
 //!
 //! [`validate`] checks the object against its testnet, and [`drive`] runs it in the testnet's session.
+//! [`admission`] holds it back while the cluster would not run what the user applied.
 //! [`journal`] saves the run's state and observations in the status before the run acts. [`witness`] checks
 //! that the nodes' pods are not replaced. [`over`] prevents a finished experiment from running again, and
 //! [`expiry`] deletes it after its time to live. [`crashes`] adds what the cluster knows about crashed nodes.
 
+mod admission;
 mod crashes;
 mod drive;
 mod expiry;
 mod journal;
+mod memory;
 mod over;
 mod validate;
 mod verdict_status;
@@ -92,11 +95,19 @@ async fn reconcile(object: Arc<Guarded<Experiment>>, shared: Arc<Shared>) -> Res
     if context.fleet.is_running(&ObjectRef::from_obj(&*object)) {
         return Ok(Action::requeue(REQUEUE_RUNNING));
     }
-    let not_running = match validate::validate(&object, &shared.experiments, &context.fleet) {
+    let validated = validate::validate(&object, &shared.experiments, &context.fleet);
+    let outdated = match &object.0 {
+        Ok(experiment) => admission::definitions(context, experiment, validated.is_ok()).await,
+        Err(_) => None,
+    };
+    let not_running = match validated {
+        _ if let Some(outdated) = outdated => outdated,
         Ok(ready) if pods_will_be_replaced(context, &ready).await? => NotRunning::waits(format!(
             "waits until testnet {} is updated; its pods are replaced one at a time",
             ready.testnet.1
         )),
+        Ok(ready) if let Some(refused) = admission::pods(&ready) => refused,
+        Ok(ready) if let Some(waits) = admission::secrets(&ready).await => waits,
         Ok(ready) => {
             drive::start(context, ready);
             return Ok(Action::await_change());
@@ -116,9 +127,9 @@ async fn reconcile(object: Arc<Guarded<Experiment>>, shared: Arc<Shared>) -> Res
     Ok(action)
 }
 
-/// Returns whether a run with expectations would begin on pods that the operator is about to replace.
+/// Returns whether a judged run would begin on pods that the operator is about to replace.
 async fn pods_will_be_replaced(context: &Context, ready: &Ready) -> Result<bool, Error> {
-    if ready.status.started_at.is_some() || ready.valid.expect.is_empty() {
+    if ready.status.started_at.is_some() || ready.valid.is_manual {
         return Ok(false);
     }
     let Some(followed) = context.fleet.testnet(&ready.testnet) else { return Ok(true) };

@@ -1,6 +1,6 @@
 //! Validates an Experiment against its testnet, and decides whether it may begin.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use kube::{
     Resource as _, ResourceExt as _,
@@ -11,12 +11,12 @@ use netsplit_backend_kubernetes::KubernetesBackend;
 use netsplit_engine::Session;
 use netsplit_spec::{
     Expectation, Place, ValidExperiment,
-    crd::{Experiment, ExperimentStatus},
+    crd::{Experiment, ExperimentStatus, SecretFields, SecretRef, SecretValues, with_references},
 };
 
 use crate::{
     fleet::{Fleet, Followed, Guarded, Key},
-    plain::BEGINS_WITH_TESTNET,
+    plain::{BEGINS_WITH_TESTNET, is_manual},
 };
 
 /// The longest time between the creation of two objects that count as applied by one `kubectl apply`.
@@ -32,6 +32,8 @@ pub struct Ready {
     pub session: Arc<Session>,
     pub backend: Arc<KubernetesBackend>,
     pub valid: ValidExperiment,
+    /// The references in `valid`, and the values of those that stand for secrets in the object itself.
+    pub secrets: (BTreeSet<SecretRef>, SecretValues),
     pub status: ExperimentStatus,
 }
 
@@ -65,9 +67,16 @@ pub fn validate(
         return Err(Refused::Waits(waiting_message(&testnet, fleet, experiment)));
     };
     let session = Arc::clone(&followed.session);
+    // The run's state is part of the status, so it gets only references.
+    let unwritable = |error: serde_json::Error| Refused::Invalid(vec![error.to_string()]);
+    let refer = |value: &str| SecretRef::derived(&testnet.1, &followed.uid, value);
+    let (spec, written) =
+        with_references(&spec, &SecretFields::of(&session.spec), refer).map_err(unwritable)?;
+    let secrets = (SecretRef::all_in(&spec).map_err(unwritable)?, written);
     let mut valid = match netsplit_spec::fits(Place::Pods, &session.spec, Some(&spec))
         .and_then(|()| netsplit_spec::validate(&spec, &session.spec))
     {
+        Ok(valid) if is_manual(experiment) => valid.into_manual(),
         Ok(valid) => valid,
         Err(problems) => return Err(Refused::Unfit(followed, sentences(problems))),
     };
@@ -84,7 +93,7 @@ pub fn validate(
     }
     // An experiment that has already begun has priority. The session queues the others.
     if !has_begun
-        && !valid.expect.is_empty()
+        && !valid.is_manual
         && let Some(other) = other_run(experiment, experiments, |other| {
             other.metadata.deletion_timestamp.is_none()
                 && other.status.as_ref().is_some_and(|status| status.finished_at.is_none())
@@ -101,6 +110,7 @@ pub fn validate(
         session,
         backend: followed.backend,
         valid,
+        secrets,
         status,
     })
 }
@@ -170,7 +180,7 @@ fn begins_with_testnet(
     is_with_testnet && other_run(experiment, experiments, is_of_this_testnet).is_none()
 }
 
-/// Returns the name of another experiment on the same testnet that has begun, has expectations, and satisfies
+/// Returns the name of another experiment on the same testnet that has begun, is no manual fault, and satisfies
 /// `accepts`.
 fn other_run(
     of: &Experiment,
@@ -182,7 +192,7 @@ fn other_run(
             other.namespace() == of.namespace()
                 && other.spec.testnet() == of.spec.testnet()
                 && other.uid() != of.uid()
-                && other.spec.has_expectations()
+                && !is_manual(other)
                 && other.status.as_ref().is_some_and(|status| status.started_at.is_some())
                 && accepts(other)
         })

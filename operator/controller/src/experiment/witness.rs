@@ -1,13 +1,15 @@
 //! Checks that an experiment observes a single chain, which requires that the nodes' pods are not replaced.
 //! Faults pause, kill and restart a node's process inside its pod, so a replaced pod or an unresponsive
-//! machine is never the effect of a fault.
+//! machine is never the effect of a fault. Nor is a machine's lack of memory.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use netsplit_backend_kubernetes::{KubernetesBackend, Pods};
-use netsplit_plan::experiment::{Phase, Problem, Reason};
+use netsplit_plan::experiment::{NodeObserved, Phase, Problem, Reason, State};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
+
+use super::memory;
 
 /// How long a run that has not begun waits for an unreachable machine, whose pods may not have routes yet. It
 /// is shorter than the time after which the run gives up on a node without naming the cause.
@@ -31,6 +33,10 @@ pub struct Witness {
     began: RecordedPods,
     /// The message about the first replacement that was noticed. It is never cleared.
     replaced: Option<String>,
+    /// When the run began, as a Unix time.
+    started_ms: Option<u64>,
+    /// The first kill for lack of memory that was noticed. It is never cleared, because its pod may be deleted.
+    out_of_memory: Option<Problem>,
 }
 
 impl Witness {
@@ -39,15 +45,17 @@ impl Witness {
         let changes = backend.changes();
         // A state from an earlier release contains no pods. The current pods are recorded in that case.
         let began = state.and_then(|state| serde_json::from_str(state).ok()).unwrap_or_default();
-        let mut this = Self { backend, nodes, changes, began, replaced: None };
+        let mut this =
+            Self { backend, nodes, changes, began, replaced: None, started_ms: None, out_of_memory: None };
         this.changes.mark_changed();
         this
     }
 
     /// Records the pods once the run has left [`Phase::Pending`], and returns the data to store with the
     /// state.
-    pub fn see(&mut self, phase: Phase) -> &RecordedPods {
-        if phase != Phase::Pending && self.began.pods.is_none() {
+    pub fn see(&mut self, state: &State) -> &RecordedPods {
+        self.started_ms = Some(state.started_ms());
+        if state.phase() != Phase::Pending && self.began.pods.is_none() {
             // A pod that is already terminating is recorded with an empty UID, which matches no later pod.
             let noted = |mut pods: ByNode| {
                 for node in &self.nodes {
@@ -61,8 +69,17 @@ impl Witness {
         &self.began
     }
 
-    /// Returns a problem if a machine was lost or a pod was replaced.
-    pub fn problem(&mut self) -> Option<Problem> {
+    /// Returns a problem if a machine was lost or ran out of memory, or if a pod was replaced.
+    pub fn problem(&mut self, testnet: &str, nodes: &[NodeObserved]) -> Option<Problem> {
+        if self.out_of_memory.is_none() {
+            let pods = self.changes.borrow();
+            self.out_of_memory = nodes.iter().find_map(|node| {
+                memory::problem(node, pods.get(&format!("{testnet}-{}", node.name))?, self.started_ms?)
+            });
+        }
+        if self.out_of_memory.is_some() {
+            return self.out_of_memory.clone();
+        }
         let has_begun = self.began.pods.is_some();
         let lost =
             self.backend.lost_machine().filter(|lost| has_begun || lost.since.elapsed() >= AWAITED_FOR);

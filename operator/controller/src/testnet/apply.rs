@@ -9,7 +9,7 @@ use kube::{
 };
 use netsplit_backend::Backend;
 use netsplit_backend_kubernetes::{
-    KubernetesBackend, PutBack, is_untouched, put_back, tables::AgentStatus, would_take,
+    KubernetesBackend, PutBack, is_untouched, put_back, stop_rollouts, tables::AgentStatus, would_take,
 };
 use netsplit_engine::{Session, changes, experiment::left_by};
 use netsplit_plan::experiment::State;
@@ -87,7 +87,11 @@ pub async fn apply(context: &Arc<Context>, valid: &Valid, built: &Built) -> Resu
 /// Applies the objects, and records the result for the status.
 async fn put(context: &Context, valid: &Valid, followed: &Followed, built: &Built) -> Result<Action, Error> {
     let links = links_supported(context, built).await;
-    let applied = followed.backend.update(built.config.clone(), &built.nodes).await;
+    let was_applied = followed.facts.borrow().generation == valid.generation;
+    let applied = match stop_rollouts(&context.client, &built.config, was_applied).await {
+        Ok(()) => followed.backend.update(built.config.clone(), &built.nodes).await,
+        Err(error) => Err(error),
+    };
     followed.facts.send_modify(|facts| {
         facts.links = links;
         facts.accepted = Arc::clone(&valid.accepted);

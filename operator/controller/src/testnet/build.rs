@@ -68,6 +68,7 @@ fn group_of(testnet: &Testnet, images: &Pods, ports: Option<NodePorts>, group: &
         user: own.and_then(|own| own.user),
         sidecars: [].into(),
         program: group.software.program.clone().filter(|_| group.software.image.is_none()),
+        behaviour: super::outdated::behaviour(testnet, group),
     }
 }
 
@@ -89,17 +90,28 @@ fn ports_in_pod(ports: &Ports) -> NodePorts {
 }
 
 /// Builds a testnet's objects. Even a valid spec fails, with a message for the user, if its chain cannot run
-/// in pods, or if the objects' names or files exceed the API's limits.
-pub fn build(valid: &Valid, genesis: Option<Genesis>, context: &Context) -> Result<Built, String> {
+/// in pods, or if the objects' names or files exceed the API's limits. `resolved` is the spec with the values of its
+/// secrets.
+pub fn build(
+    valid: &Valid,
+    resolved: &Testnet,
+    genesis: Option<Genesis>,
+    context: &Context,
+) -> Result<Built, String> {
     // Templates and the keys of many accounts take seconds, and the Lease has to be renewed in the meantime.
-    let build = || tokio::task::block_in_place(|| build_now(valid, genesis, context));
+    let build = || tokio::task::block_in_place(|| build_now(valid, resolved, genesis, context));
     context.failed_builds.with_backoff(&valid.uid, &valid.accepted, build)
 }
 
-fn build_now(valid: &Valid, genesis: Option<Genesis>, context: &Context) -> Result<Built, String> {
+fn build_now(
+    valid: &Valid,
+    resolved: &Testnet,
+    genesis: Option<Genesis>,
+    context: &Context,
+) -> Result<Built, String> {
     let sentences = |problems| super::validate::sentences(&problems).join("; ");
     netsplit_spec::fits(Place::Pods, &valid.spec, None).map_err(sentences)?;
-    let plan = TestnetPlan { genesis, ..plan_testnet(&valid.spec).in_pods() };
+    let plan = TestnetPlan { genesis, ..plan_testnet(resolved).in_pods() };
     let chain = (context.catalog)(&plan).map_err(|error| error.to_string())?;
     let mut budget = FileBudget::new(&plan, &*chain, context.args.memory_limit, &context.large_files)?;
     if valid.is_new_network() {

@@ -8,6 +8,8 @@
 //! If the chain has a ceremony, nothing is applied until [`setup`] has stored its result. If it has a
 //! [`genesis`] time, that is chosen first.
 //!
+//! The values of [`secrets`] are read only for the build.
+//!
 //! After a [`refusal`] of the newest spec, the spec that was accepted before goes through the same steps.
 
 mod apply;
@@ -23,9 +25,11 @@ mod file_budget;
 mod genesis;
 mod load;
 mod nodes;
+pub mod outdated;
 mod owned;
 mod refusal;
 mod rules;
+mod secrets;
 mod setup;
 mod status;
 mod validate;
@@ -175,13 +179,14 @@ async fn attempt(context: &Arc<Context>, object: &Guarded<Testnet>, valid: &Vali
 
 /// Builds a testnet's objects, with the result of its ceremony if it has one.
 async fn build_whole(context: &Context, valid: &Valid) -> Result<Result<build::Built, Refusal>, Error> {
-    let build = |genesis| {
-        valid
-            .check_size()
-            .and_then(|()| build::build(valid, genesis, context))
-            .map_err(|problem| not_built(valid, problem))
-    };
     let whole = async {
+        let spec = secrets::resolve(context, valid).await?;
+        let build = |genesis| {
+            valid
+                .check_size()
+                .and_then(|()| build::build(valid, &spec, genesis, context))
+                .map_err(|problem| not_built(valid, problem))
+        };
         let genesis = genesis::resolve(context, valid, || build(None)).await?;
         if valid.spec.declaration.as_ref().is_none_or(|chain| chain.setup.is_none()) {
             return build(genesis).map_err(setup::Incomplete::Refused);

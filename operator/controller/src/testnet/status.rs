@@ -15,7 +15,7 @@ use netsplit_engine::{
 use netsplit_observe::NodeView;
 use netsplit_plan::Hang;
 use netsplit_spec::crd::{
-    Condition, LinkStatus, LinksStatus, Testnet, TestnetStatus, set_condition, set_progress,
+    Condition, LinkStatus, LinksStatus, Progress, Testnet, TestnetStatus, set_condition, set_progress,
 };
 use netsplit_spec::crd::{HangStatus, SoftwareStatus};
 use tokio::{
@@ -29,10 +29,11 @@ use super::{
     expressions::ExpressionErrors,
     facts::Facts,
     nodes::{History, Seen},
+    outdated,
     refusal::{self, Refusal},
     validate::Valid,
 };
-use crate::{NO_FIRST_BLOCK, NODES_NOT_LISTENING};
+use crate::{NO_FIRST_BLOCK, NODES_NOT_LISTENING, PODS_RUN_OTHER_SPEC, PODS_UP_TO_DATE};
 use crate::{
     by_hand::LOAD_MADE_WAY,
     context::{Context, Written, write_status},
@@ -91,8 +92,9 @@ pub async fn publish(
     let mut links = Links { status: last.links.clone(), looked: None };
     let mut history = History::new(session.spec.consensus.block_time());
     let mut compared = Arc::clone(&facts.borrow().stored);
-    let mut chain_copy = ChainCopies::new(session.spec.declarations());
+    let mut chain_copy = ChainCopies::new(&session.spec, &uid);
     let mut expressions = ExpressionErrors::default();
+    let mut kept_pods = pods_up_to_date(&last).cloned();
     loop {
         tokio::select! {
             _ = tick.tick() => {}
@@ -103,7 +105,13 @@ pub async fn publish(
         // `trouble` also replaces outdated pods, which a paused testnet must keep.
         let trouble = if known.paused { None } else { backend.trouble(&mut troubles).await };
         links.look(&session);
-        let seen = look(&session, &backend, &known, trouble, lost, &mut history, &last).await;
+        // Until the spec is applied, there is no template with which the pods could be compared.
+        let is_applied = known.applied.is_some() && known.unapplied.is_none();
+        if let Some(pods) = backend.outdated_pods().filter(|_| is_applied) {
+            kept_pods = Some(outdated::report(&pods, &namespace, known.generation));
+        }
+        let obstacles = Obstacles { trouble, lost, kept_pods: kept_pods.clone() };
+        let seen = look(&session, &backend, &known, obstacles, &mut history, &last).await;
         let mut status = TestnetStatus { links: links.status.clone(), ..seen };
         if session.plan.load.is_some() {
             let made_way = conditions::load_made_way(&known, by_hand.borrow().as_deref());
@@ -253,14 +261,31 @@ async fn announce(
         let reason = status.conditions.iter().find(is_it).map_or("Problem", |condition| &condition.reason);
         context.publish_event(reference, EventType::Warning, reason, problem.clone()).await;
     }
+    if let Some(now) = pods_up_to_date(status).filter(|now| now.status == false.into())
+        && pods_up_to_date(last).is_none_or(|before| before.reason != now.reason)
+    {
+        context.publish_event(reference, EventType::Warning, &now.reason, now.message.clone()).await;
+    }
+}
+
+fn pods_up_to_date(status: &TestnetStatus) -> Option<&Condition> {
+    status.conditions.iter().find(|condition| condition.type_ == PODS_UP_TO_DATE)
+}
+
+/// What is known about a testnet's pods.
+struct Obstacles {
+    trouble: Option<Trouble>,
+    /// The reason why the pods cannot be observed.
+    lost: Option<String>,
+    /// The condition `PodsUpToDate`.
+    kept_pods: Option<Condition>,
 }
 
 async fn look(
     session: &Session,
     backend: &KubernetesBackend,
     facts: &Facts,
-    trouble: Option<Trouble>,
-    lost: Option<String>,
+    Obstacles { trouble, lost, kept_pods }: Obstacles,
     history: &mut History,
     last: &TestnetStatus,
 ) -> TestnetStatus {
@@ -319,14 +344,21 @@ async fn look(
     };
     let mut updated = last.conditions.clone();
     let ready = conditions::ready(facts, &nodes, blocked.as_ref());
-    let (progress, why) = conditions::progress(facts, ready.clone());
-    set_progress(&mut updated, progress, &why);
-    for condition in [
+    match (conditions::progress(facts, ready.clone()), &kept_pods) {
+        ((Progress::Current | Progress::Reconciling, _), Some(kept))
+            if kept.reason == PODS_RUN_OTHER_SPEC && kept.observed_generation == facts.newest_generation =>
+        {
+            set_progress(&mut updated, Progress::Stalled, kept);
+        }
+        ((progress, why), _) => set_progress(&mut updated, progress, &why),
+    }
+    let conditions = [
         refusal::accepted(facts.refused.as_ref(), facts.newest_generation),
         ready,
         conditions::links_supported(facts, &agents, &last.conditions),
         conditions::paused(facts),
-    ] {
+    ];
+    for condition in conditions.into_iter().chain(kept_pods) {
         set_condition(&mut updated, condition);
     }
     TestnetStatus {

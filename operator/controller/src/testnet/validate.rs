@@ -10,7 +10,7 @@ use kube::{Resource as _, ResourceExt as _};
 use netsplit_engine::changes;
 use netsplit_spec::{
     Declaration, Problems,
-    crd::{AcceptedSpec, Testnet, TestnetStatus},
+    crd::{AcceptedSpec, SecretValues, Testnet, TestnetStatus},
 };
 
 use super::{conditions, refusal::Refusal};
@@ -37,7 +37,9 @@ pub struct Valid {
     pub owner: OwnerReference,
     pub reference: ObjectReference,
     pub spec: netsplit_spec::Testnet,
-    /// `spec` in the form in which the object contained it.
+    /// The secrets that were written in the objects themselves. `spec` and `accepted` have references instead.
+    pub written_secrets: SecretValues,
+    /// `spec` in the form in which the object contained it, unless that had secrets.
     pub accepted: Arc<AcceptedSpec>,
     /// Whether the testnet is paused, so that a user can edit its objects directly.
     pub is_paused: bool,
@@ -101,9 +103,8 @@ impl Valid {
     /// not fit them.
     pub fn declare(&mut self, known: &[Arc<Declaration>]) -> Result<(), Vec<String>> {
         self.spec.copy_chains(known);
-        Arc::make_mut(&mut self.accepted).chain =
-            AcceptedSpec::chain_of(&self.spec).map_err(|error| vec![error.to_string()])?;
-        netsplit_spec::validate_testnet(&self.spec).map_err(|problems| sentences(&problems))
+        netsplit_spec::validate_testnet(&self.spec).map_err(|problems| sentences(&problems))?;
+        self.hide_secrets().map_err(|error| vec![error.to_string()])
     }
 }
 
@@ -152,14 +153,16 @@ fn read(testnet: &Testnet) -> Result<Valid, Vec<String>> {
         owner: testnet.controller_owner_ref(&()).ok_or_else(unnamed)?,
         reference: testnet.object_ref(&()),
         spec,
+        written_secrets: SecretValues::new(),
         accepted: Arc::new(accepted),
         is_paused: testnet.annotations().get(PAUSED).is_some_and(|value| value == "true"),
         mark: testnet.annotations().get(MARK).cloned(),
         annotation_bytes: object_size::of_annotations(testnet.annotations()),
         status: testnet.status.clone().unwrap_or_default(),
     };
-    if valid.spec.declaration.is_some() {
-        valid.declare(&valid.spec.declarations())?;
+    // The Chains say what is secret, too. If one is missing, `chain::resolve` declares them all.
+    if valid.spec.chain_copies().count() == valid.spec.chain_names().len() {
+        valid.hide_secrets().map_err(|error| vec![error.to_string()])?;
     }
     Ok(valid)
 }

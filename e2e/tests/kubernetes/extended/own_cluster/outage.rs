@@ -46,7 +46,7 @@ fn faults_expire_and_runs_are_invalid_when_the_api_server_is_down() {
     let here = Installed::on(&cluster, alone, "away", &[SHORT_LEASE]);
     here.quickstart();
     let node = here.address("quickstart-validator-0");
-    // The first fault is the example's, extended beyond the outage. The second has no expectations.
+    // The first fault is the example's, extended beyond the outage. The second is a manual fault.
     here.namespace.apply(&split_brain(Duration::from_hours(1)));
     here.until_fault_is("split-brain", "proven");
     here.namespace.apply(&partition("cut", "1h"));

@@ -39,9 +39,12 @@ fn finality_goes_on_while_the_image_is_upgraded() {
         return;
     }
     let here = Installed::own("upgraded", &[]);
+    let _volumes = here.cluster.volumes(&here.namespace.name, "net", &["a-0", "a-1", "b-0", "b-1"]);
     let groups = "{name: a, role: validator, count: 2}, {name: b, role: validator, count: 2}";
-    here.namespace
-        .apply(&testnet("net", 1, "").edited("{name: validator, role: validator, count: 1}", groups));
+    here.namespace.apply(
+        &testnet("net", 1, "  storage: 64Mi\n")
+            .edited("{name: validator, role: validator, count: 1}", groups),
+    );
     here.wait_for("testnet/net", "condition=Ready");
     let images = here.cluster.images();
     let next = format!("next-{}", std::process::id());

@@ -6,7 +6,9 @@ use netsplit_e2e::{process_of_pod, until, until_some};
 
 use crate::{
     everywhere::{Place as _, clocks::Witness, node_faults},
-    installed::{Installed, PATIENCE, SHORT_LEASE, SHORT_LEASE_OVER, checked_output, experiment, partition},
+    installed::{
+        Installed, PATIENCE, SHORT_LEASE, SHORT_LEASE_OVER, checked_output, manual_fault, partition,
+    },
     namespaced::{API_PORT, Namespaced},
 };
 
@@ -57,7 +59,7 @@ fn a_clock_offset_survives_a_new_pod_and_a_new_leader_and_expires_with_its_lease
     let api = || SocketAddr::new(here.address(pod).ip(), API_PORT);
     let before = api();
     here.namespace
-        .apply(&experiment("skewed", "faults: [{at: 0s, for: 1h, clock: [validator-1], offset: -3s}]"));
+        .apply(&manual_fault("skewed", "faults: [{at: 0s, for: 1h, clock: [validator-1], offset: -3s}]"));
     here.until_fault_is("skewed", "proven");
     assert!(witness.is_at(before, -3_000), "{:?}", witness.lead_ms(before));
 
@@ -99,7 +101,7 @@ fn node_faults_survive_a_new_pod_and_expire_with_their_lease() {
     let here = &place.here;
     let process = |node: &str| place.find_process("quickstart", node);
     here.quickstart();
-    here.namespace.apply(&experiment(
+    here.namespace.apply(&manual_fault(
         "held",
         "faults: [{at: 0s, for: 1h, pause: [validator-1]}, {at: 0s, for: 1h, kill: [validator-2]}]",
     ));

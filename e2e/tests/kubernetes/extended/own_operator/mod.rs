@@ -3,6 +3,7 @@
 pub mod admission;
 mod chains;
 mod images;
+mod kept_pods;
 mod leases;
 mod memory;
 mod observe;

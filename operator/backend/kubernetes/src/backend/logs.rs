@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::{AsyncBufReadExt as _, AsyncReadExt as _};
 use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
 use kube::{Api, api::LogParams};
-use netsplit_backend::{LOG_BEGINNING_BYTES, LogAsks, LogSink};
+use netsplit_backend::{LogAsks, LogSink};
 use netsplit_host::error_chain;
 use tokio::{
     sync::watch,
@@ -94,7 +94,7 @@ impl Follower<'_> {
         pods.wait_for(|pods| pods.listed).await.ok()?;
         let mut place = None;
         let mut beginning = Vec::new();
-        let mut is_partial = true;
+        let mut is_partial = pods.borrow().has_earlier_container(&self.pod);
         if let Some(container) = self.running() {
             let ends = tokio::try_join!(self.stamp(None), self.stamp(Some(1)));
             let (first, last) = ends.unwrap_or_else(|why| {
@@ -102,9 +102,10 @@ impl Follower<'_> {
                 // Lines from before the run must not count.
                 (None, Some(Timestamp::now()))
             });
-            match self.read(None, LOG_BEGINNING_BYTES.into()).await {
+            let wanted = self.sink.beginning_bytes();
+            match self.read(None, wanted.into()).await {
                 Ok(bytes) => {
-                    is_partial = bytes.len() >= LOG_BEGINNING_BYTES as usize;
+                    is_partial |= bytes.len() >= wanted as usize;
                     beginning = text_until(&bytes, last);
                 }
                 Err(why) => self.sink.lost(why),

@@ -122,7 +122,7 @@ impl Pods {
         self.listed = true;
     }
 
-    pub(super) fn get(&self, pod: &str) -> Option<&Pod> {
+    pub fn get(&self, pod: &str) -> Option<&Pod> {
         self.by_name.get(pod).map(Arc::as_ref)
     }
 
@@ -131,6 +131,13 @@ impl Pods {
         let pod = self.by_name.get(pod).filter(|pod| state(pod) == NodeState::Running)?;
         let status = container(pod)?;
         Some(Incarnation { pod_uid: pod.uid(), restarts: status.restart_count, image: status.image.clone() })
+    }
+
+    /// Returns whether the node has had a container in this pod that does not run any more.
+    pub(super) fn has_earlier_container(&self, pod: &str) -> bool {
+        self.get(pod)
+            .and_then(container)
+            .is_some_and(|status| status.restart_count > 0 || last_exit(status).is_some())
     }
 
     /// Returns the kubelet's report of how the node's container in this pod last ended.
@@ -212,13 +219,15 @@ impl Pods {
         config.node_names().filter(|_| self.listed).find(has_none)
     }
 
-    /// Returns the testnet's pending pods that are not being deleted.
+    /// Returns the testnet's pods that have no data yet, and are not being deleted.
     pub(super) fn unstarted(&self) -> Vec<Arc<Pod>> {
-        let is_one = |pod: &&Arc<Pod>| {
-            let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
-            phase == Some("Pending") && pod.metadata.deletion_timestamp.is_none()
-        };
+        let is_one = |pod: &&Arc<Pod>| is_unstarted(pod) && pod.metadata.deletion_timestamp.is_none();
         self.by_name.values().filter(is_one).cloned().collect()
+    }
+
+    /// Returns the pod with this name if its node has run, and it is not being deleted.
+    pub(super) fn started(&self, pod: &str) -> Option<&Pod> {
+        self.get(pod).filter(|pod| !is_unstarted(pod) && pod.metadata.deletion_timestamp.is_none())
     }
 
     pub(super) fn members(&self, config: &KubernetesConfig) -> Vec<Member> {
@@ -237,6 +246,21 @@ impl Pods {
             })
             .collect()
     }
+}
+
+/// Checks whether a pod's node has never run. The phase alone does not show that, because a pod is pending again
+/// after its machine has restarted.
+fn is_unstarted(pod: &Pod) -> bool {
+    let Some(status) = pod.status.as_ref().filter(|status| status.phase.as_deref() == Some("Pending")) else {
+        return false;
+    };
+    // The launcher starts no process until every container has started.
+    let is_new = |status: &ContainerStatus| {
+        let waits = status.state.as_ref().is_none_or(|state| state.waiting.is_some());
+        waits && status.restart_count == 0 && last_exit(status).is_none()
+    };
+    let containers = status.container_statuses.as_deref().unwrap_or_default();
+    containers.is_empty() || containers.iter().any(is_new)
 }
 
 /// Returns the image of the node's container, and its digest as the kubelet reports it.
@@ -380,6 +404,19 @@ mod tests {
     use k8s_openapi::api::core::v1::{PodIP, PodStatus};
 
     use super::*;
+
+    #[test]
+    fn a_pod_that_is_pending_after_a_restart_of_its_machine_has_data() {
+        use serde_json::json;
+        let is_one = |phase: &str, last: serde_json::Value| {
+            let node = json!({ "name": "node", "state": { "waiting": {} }, "lastState": last });
+            let pod = json!({ "status": { "phase": phase, "containerStatuses": [node] } });
+            is_unstarted(&serde_json::from_value(pod).unwrap())
+        };
+        assert!(is_one("Pending", json!({})));
+        assert!(!is_one("Pending", json!({ "terminated": { "exitCode": 255 } })));
+        assert!(!is_one("Running", json!({})));
+    }
 
     #[test]
     fn a_pod_of_two_families_has_an_address_of_each() {

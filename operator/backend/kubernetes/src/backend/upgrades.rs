@@ -16,6 +16,7 @@ use kube::{
 };
 use netsplit_backend::{BackendError, NodeState, NodeStatus, Upgrade};
 use netsplit_node_shim::launch::MAIN_PROCESS;
+use netsplit_spec::crd::{SecretRef, SecretValues};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -32,6 +33,7 @@ use super::{
 use crate::{
     apply::api_error,
     config::{KubernetesConfig, NODE_CONTAINER, sidecar_container},
+    secret_store::SecretStore,
     tables::{NodeUpgrade, TestnetLinks},
 };
 
@@ -69,6 +71,8 @@ pub(super) struct Upgrades {
     links: Arc<TestnetLinks>,
     pods: watch::Receiver<Pods>,
     nodes: Mutex<BTreeMap<Target, UpgradeState>>,
+    /// The values of the upgrades' secret variables. Everything but the agents' tables has only their references.
+    secrets: Mutex<SecretValues>,
     /// A cell that is set once the records have been read.
     loaded: OnceCell<()>,
     /// The lock that serializes changes.
@@ -88,6 +92,7 @@ impl Upgrades {
             links,
             pods,
             nodes: Mutex::default(),
+            secrets: Mutex::default(),
             loaded: OnceCell::new(),
             changing: tokio::sync::Mutex::default(),
         }
@@ -130,6 +135,7 @@ impl Upgrades {
         for Record { over, nodes, to } in records {
             for node in nodes {
                 if self.over(&node, &to).as_ref() == Some(&over) {
+                    self.read_secrets(&to).await?;
                     self.nodes.lock().insert(
                         (node, to.process.clone()),
                         UpgradeState { to: to.clone(), ..UpgradeState::default() },
@@ -144,6 +150,25 @@ impl Upgrades {
             self.store(&kept).await?;
         }
         self.publish()
+    }
+
+    async fn read_secrets(&self, to: &Upgrade) -> Result<(), BackendError> {
+        let references = to.environment.iter().filter_map(|(_, value)| SecretRef::parse(value));
+        let unknown = references.filter(|reference| !self.secrets.lock().contains_key(reference)).collect();
+        let store = SecretStore::new(&self.client, &self.config.namespace);
+        let values = store.read_for(&self.config.owner, &unknown, &SecretValues::new()).await?;
+        self.secrets.lock().extend(values);
+        Ok(())
+    }
+
+    fn with_secrets(&self, mut to: Upgrade) -> Upgrade {
+        let secrets = self.secrets.lock();
+        for (_, value) in &mut to.environment {
+            if let Some(secret) = SecretRef::parse(value).and_then(|reference| secrets.get(&reference)) {
+                value.clone_from(secret);
+            }
+        }
+        to
     }
 
     async fn store(&self, nodes: &BTreeMap<Target, UpgradeState>) -> Result<(), BackendError> {
@@ -166,6 +191,7 @@ impl Upgrades {
     pub(super) async fn set(&self, names: &[String], to: &Upgrade) -> Result<(), BackendError> {
         self.load().await?;
         let _changing = self.changing.lock().await;
+        self.read_secrets(to).await?;
         let to = Upgrade { program: to.program.clone().filter(|_| to.image.is_none()), ..to.clone() };
         let mut nodes = self.nodes.lock().clone();
         for name in names {
@@ -211,7 +237,7 @@ impl Upgrades {
             let awaits_image = self.container(name, &node.to).is_some_and(|container| {
                 !container.is_assigned(pod) || pod.is_some_and(|pod| !container.runs_assigned_image(pod))
             });
-            (name.clone(), NodeUpgrade { to: node.to.clone(), awaits_image })
+            (name.clone(), NodeUpgrade { to: self.with_secrets(node.to.clone()), awaits_image })
         };
         let upgrades = self.nodes.lock().iter().map(node_upgrade).collect();
         self.links.set_upgrades(upgrades)

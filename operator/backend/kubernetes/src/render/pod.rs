@@ -14,7 +14,7 @@ use k8s_openapi::{
         Capabilities, ConfigMapProjection, ConfigMapVolumeSource, Container, ContainerPort,
         EmptyDirVolumeSource, EnvVar, EnvVarSource, HTTPGetAction, KeyToPath, LocalObjectReference,
         ObjectFieldSelector, PodSecurityContext, PodSpec, PodTemplateSpec, Probe, ProjectedVolumeSource,
-        ResourceRequirements, SeccompProfile, SecretVolumeSource, SecurityContext,
+        ResourceRequirements, SeccompProfile, SecretKeySelector, SecretVolumeSource, SecurityContext,
         ServiceAccountTokenProjection, Volume, VolumeMount, VolumeProjection,
     },
     apimachinery::pkg::{
@@ -23,6 +23,7 @@ use k8s_openapi::{
         util::intstr::IntOrString,
     },
 };
+use netsplit_spec::crd::SecretRef;
 
 use self::joining::Joining;
 pub use self::setup::{pull_pod, setup_pod};
@@ -35,9 +36,8 @@ use crate::config::{
     AGENT_CONTAINER, AGENT_PORT, GroupSpec, KubernetesConfig, NODE_CONTAINER, NODE_FOLDER, SHIM_FOLDER,
     SHIM_PROGRAM, SHIM_SOCKET, TOKEN_AUDIENCE,
 };
+use crate::outdated::FILES;
 
-/// The annotation with the digest of a pod's files. Changing it replaces the pod.
-const FILES: &str = "netsplit.dev/files";
 pub(super) const DATA_VOLUME: &str = "data";
 const SHARED_VOLUME: &str = "shared";
 const OWN_VOLUME: &str = "own";
@@ -252,11 +252,7 @@ fn node(config: &KubernetesConfig, group: &GroupSpec, files: &GroupFiles<'_>) ->
         container_port: port.into(),
         ..ContainerPort::default()
     };
-    let environment = files.environment.iter().map(|(name, value)| EnvVar {
-        name: name.clone(),
-        value: Some(value.clone()),
-        ..EnvVar::default()
-    });
+    let environment = files.environment.iter().map(|(name, value)| variable(name, value));
     let shim = config.faults.then(|| mount(SHIM_VOLUME, SHIM_FOLDER.to_owned()));
     Container {
         name: NODE_CONTAINER.to_owned(),
@@ -429,6 +425,15 @@ fn get(path: &str, port: u16) -> HTTPGetAction {
         port: IntOrString::Int(port.into()),
         ..HTTPGetAction::default()
     }
+}
+
+/// Returns a variable whose value the kubelet reads from a Secret if it is a reference.
+fn variable(name: &str, value: &str) -> EnvVar {
+    let source = SecretRef::parse(value).map(|SecretRef { name, key }| EnvVarSource {
+        secret_key_ref: Some(SecretKeySelector { name, key, optional: None }),
+        ..EnvVarSource::default()
+    });
+    EnvVar { name: name.to_owned(), value: source.is_none().then(|| value.to_owned()), value_from: source }
 }
 
 fn field(name: &str, path: &str) -> EnvVar {

@@ -11,9 +11,7 @@ use kube::{
 };
 
 use super::KubernetesBackend;
-
-/// The label with the template revision from which a pod was created.
-const REVISION: &str = "controller-revision-hash";
+use crate::outdated::REVISION;
 
 impl KubernetesBackend {
     /// Deletes the outdated pending pods, so that their set creates them again. They never ran, so no data is
