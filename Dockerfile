@@ -38,7 +38,7 @@ RUN --mount=type=cache,id=netsplit-registry-$TARGETARCH,sharing=locked,target=/u
     && install -D -s -t /out target/release/netsplit target/static/release/netsplit-keeper
 
 # glibc, libgcc and libstdc++, and nothing else; runs as uid 65532.
-FROM gcr.io/distroless/cc-debian12:nonroot AS base
+FROM gcr.io/distroless/cc-debian13:nonroot AS base
 COPY --from=source /notices /usr/share/doc/netsplit
 USER 65532:65532
 

@@ -4,9 +4,9 @@
 
 mod extended;
 
-use std::{path::Path, time::UNIX_EPOCH};
+use std::{fs, net::TcpListener, path::Path, time::UNIX_EPOCH};
 
-use netsplit_e2e::{Lab, document};
+use netsplit_e2e::{Edit as _, Ended, Lab, document, exit};
 use serde_json::{Value, json};
 
 const PERL: &str = "/usr/bin/perl";
@@ -53,7 +53,69 @@ fn software_in<'a>(result: &'a Value, image: &str) -> &'a Value {
     software.find(|ran| ran["image"] == image).unwrap_or_else(|| panic!("nothing ran in {image}: {result:#}"))
 }
 
-/// This machine has neither program, so the testnet uses its images without being told to.
+#[track_caller]
+fn assert_refused(ended: &Ended, parts: &[&str]) {
+    let is_explained = parts.iter().all(|part| ended.stderr.contains(part));
+    assert!(ended.code == Some(exit::USAGE) && is_explained, "{parts:?}: {ended:#?}");
+}
+
+/// This machine has the node's program too.
+#[test]
+fn a_testnet_keeps_its_image_and_layer_and_is_refused_once_it_is_outdated() {
+    const IMAGE: &str = "localhost/node:v1";
+    let lab = Lab::new().with_images();
+    let build = |user| lab.load_image(IMAGE, &[(Path::new(PERL), "perl".to_owned())], user);
+    build("1:1");
+    let text = testnet(&chain("perl", IMAGE));
+    let file = lab.write("boxed.yaml", &text);
+    let run = lab.write("kill.yaml", &experiment(&kill(), None));
+    lab.ok(&["up", "-f", &file, "--detach"]);
+    let before = lab.status("boxed");
+    let node = before.node("v-0");
+    assert_eq!(node.image, IMAGE);
+    lab.ok(&["exec", "v-0", "--", "perl", "-e", "mkdir q(/wallet) or die"]);
+
+    lab.write("boxed.yaml", &text.edited(r#"{"name":"v"}"#, r#"{"name":"v","env":{"LOG":"debug"}}"#));
+    for options in [&[][..], &["-f", &file], &[&file]] {
+        assert_refused(&lab.run(&[&["run", &run], options].concat()), &["differs from", "nodes.v.env.LOG"]);
+    }
+    lab.ok(&["up", "-f", &file, "--detach"]);
+    build("2:2");
+    assert_refused(&lab.run(&["run", &run]), &["still has the old one"]);
+
+    lab.ok(&["stop", "boxed"]);
+    assert_refused(&lab.run(&["images", "remove", &node.digest]), &["testnet `boxed`"]);
+    // If this fails, a testnet of another scenario holds the port.
+    let _holder = TcpListener::bind(&node.api);
+    let started = lab.run(&["start", "boxed"]);
+    let port = node.api.rsplit(':').next().unwrap();
+    assert!(
+        started.code == Some(0) && started.stderr.contains(&format!("port {port} is in use")),
+        "{started:#?}"
+    );
+    lab.ok(&["exec", "v-0", "--", "perl", "-e", "-d q(/wallet) or die"]);
+    lab.ok(&["down"]);
+    lab.ok(&["images", "remove", &node.digest]);
+    lab.assert_nothing_left();
+}
+
+#[test]
+fn a_run_that_does_not_pass_leaves_a_report_without_being_asked() {
+    let lab = Lab::new();
+    let mut chain = chain("perl", "unused");
+    chain["command"] = json!("perl -e 'die q(out of luck)'");
+    let file = lab.write("boxed.yaml", &(testnet(&chain) + &experiment(&kill(), None)));
+    for (options, place) in [(&[][..], "/report"), (&["--repeat", "2"], "/experiments/0/runs/1/report")] {
+        let ended = lab.run(&[&["run", &file, "--json"], options].concat());
+        let printed: Value = ended.stdout.parse().unwrap_or_else(|_| panic!("{ended:#?}"));
+        let folder = printed.pointer(place).and_then(Value::as_str).unwrap_or_else(|| panic!("{ended:#?}"));
+        assert!(Path::new(folder).starts_with(lab.state()) && ended.stderr.contains(folder), "{ended:#?}");
+        assert!(fs::read_to_string(format!("{folder}/node-logs/v-0.log")).unwrap().contains("out of luck"));
+    }
+    assert!(!lab.ok(&["list"]).contains("_reports"));
+    lab.assert_nothing_left();
+}
+
 #[test]
 fn the_ceremony_the_node_its_sidecar_and_a_script_run_in_their_images() {
     let lab = Lab::new().with_images();

@@ -2,21 +2,25 @@
 //!
 //! * `choice.rs` decides whether a testnet runs its images or the host's programs.
 //! * `lookup.rs` finds each image once per command, and `progress.rs` shows that.
+//! * `needed.rs` finds the testnets that need a cached image.
 //! * `trial.rs` checks that the programs can start in their containers.
 
 pub mod choice;
 mod lookup;
+pub mod needed;
 pub mod progress;
 mod trial;
 
+use std::collections::BTreeSet;
+
 use anyhow::Result;
-use netsplit_engine::software::short_digest;
 use netsplit_host::{
     lock,
     paths::{self, TestnetDir},
 };
 use netsplit_images::Cache;
 use netsplit_plan::plan_testnet;
+use netsplit_proto::control::Testnet as State;
 use netsplit_spec::{Experiment, Place, Testnet};
 use netsplit_supervisor::images::{Pins, Recipe, demands};
 
@@ -58,7 +62,7 @@ pub async fn prepare(testnet: &Testnet, need: Need<'_>, kept: Option<Pins>) -> R
             None => lookup::pin(&pins.cache(), name).await.map(|pin| pins.add(pin)),
         };
         if let Err(why) = found {
-            let advice = if is_new { choice::why_not_host(testnet, need) } else { String::new() };
+            let advice = if is_new { choice::advice_for_host(testnet) } else { String::new() };
             return Err(Usage(format!("{}: {why}{advice}", demand.subject)).into());
         }
     }
@@ -92,24 +96,40 @@ pub async fn pin(name: &str, testnet: &Testnet, need: Need<'_>) -> Result<()> {
     pins.store(&dir)
 }
 
-/// Returns a warning for each pinned name of a running testnet that stands for another image by now. The user would
-/// otherwise mistake a verdict about the running nodes for one about the new image.
-pub async fn moved_tags(name: &str) -> Result<Vec<String>> {
-    let Some(pins) = Pins::read(&TestnetDir::of(name)?)? else { return Ok(Vec::new()) };
-    let mut warnings = Vec::new();
-    for pinned in pins.all() {
-        let image = &pinned.name;
-        match lookup::pin(&pins.cache(), image).await {
-            Ok(latest) if latest.id == pinned.id => {}
-            Ok(_) => warnings.push(format!(
-                "the image {image} has changed, but the testnet keeps the old one ({}): to use the new one, run \
-                 `netsplit up --fresh`, or upgrade to it under another tag",
-                short_digest(&pinned.digest)
-            )),
-            Err(why) => warnings.push(format!("cannot tell whether the image {image} has changed: {why}")),
-        }
+/// Fails unless each image that an experiment on a running testnet uses is still the one that its name stands for.
+/// The user would otherwise mistake a verdict about the pinned image for one about the new image.
+pub async fn ensure_unchanged(state: &State, testnet: &Testnet, experiment: &Experiment) -> Result<()> {
+    if !testnet.in_images {
+        return Ok(());
     }
-    Ok(warnings)
+    let Some(pins) = Pins::read(&TestnetDir::of(&state.name)?)? else { return Ok(()) };
+    let needs = [Need::Testnet, Need::Upgrades(experiment)].into_iter().filter(|need| need.exists(testnet));
+    let mut used = BTreeSet::new();
+    for need in needs {
+        let demands = list_demands(testnet, need).map_err(|error| Usage(format!("{error:#}")))?;
+        used.extend(demands.into_iter().map(|demand| demand.recipe.image));
+    }
+    // Earlier upgrades have given the nodes images that no file names any more.
+    for node in &state.nodes {
+        used.extend(node.processes.iter().map(|process| &process.image).chain([&node.image]).cloned());
+    }
+    for pinned in pins.all().iter().filter(|pin| used.contains(&pin.name)) {
+        let (testnet, image) = (&state.name, &pinned.name);
+        let why = match lookup::pin(&pins.cache(), image).await {
+            Ok(latest) if latest.id == pinned.id => continue,
+            Ok(_) => format!("the image {image} has changed, but testnet `{testnet}` still has the old one"),
+            Err(why) => {
+                format!("cannot tell whether testnet `{testnet}` has the present image {image}: {why}")
+            }
+        };
+        return Err(Usage(format!(
+            "{why}. `netsplit up --fresh` deletes the testnet's data and looks its images up again. To keep the data, \
+             give the new image another tag, or write {image}@{} for the old one, and run `netsplit up`",
+            pinned.digest
+        ))
+        .into());
+    }
+    Ok(())
 }
 
 fn list_demands(testnet: &Testnet, need: Need<'_>) -> Result<Vec<demands::Demand>> {

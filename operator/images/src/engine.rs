@@ -1,5 +1,6 @@
 //! Asks the local Docker or podman for an image, through its own command.
 
+use std::env;
 use std::ffi::OsString;
 use std::io::Write;
 use std::path::PathBuf;
@@ -18,6 +19,8 @@ use crate::{Cache, Error, Image, Progress, Source};
 
 /// Docker copies the whole image before it writes the first byte of an archive.
 const SAVE_PATIENCE: Duration = Duration::from_mins(10);
+/// What Docker and podman say about an image that they do not have, in lower case.
+const NO_SUCH_IMAGE: [&str; 2] = ["no such image", "image not known"];
 
 /// A program with the commands `image inspect` and `image save`.
 #[derive(Clone, Debug)]
@@ -26,7 +29,7 @@ pub struct Engine {
     pub program: PathBuf,
     /// Arguments that precede the command, such as podman's `--root`.
     pub arguments: Vec<OsString>,
-    /// How long `image inspect` may take before the engine is skipped.
+    /// How long `image inspect` may take.
     pub timeout: Duration,
 }
 
@@ -61,12 +64,27 @@ impl Engine {
         command
     }
 
-    /// Docker exits with the same code for a missing image and a missing daemon, so both are a [`Failure`].
+    /// Returns `None` if the engine does not have the image. Docker exits with the same code for a missing image
+    /// and a missing daemon, so only its words tell them apart.
     pub(crate) fn inspect(&self, image: &str) -> Result<Option<Inspected>, Failure> {
-        let output = program::output(self.command("inspect", image), "", self.timeout)?;
+        let output = match program::output(self.command("inspect", image), "", self.timeout) {
+            Err(Failure::Exited { said, .. })
+                if NO_SUCH_IMAGE.iter().any(|words| said.to_lowercase().contains(words)) =>
+            {
+                return Ok(None);
+            }
+            // The search for a program also fails if the PATH has a folder that the user may not enter.
+            Err(Failure::Io(_)) if !self.is_installed() => return Err(Failure::Missing),
+            output => output?,
+        };
         let found: Vec<Inspected> =
             documents::parse("its answer", &output, None).map_err(std::io::Error::other)?;
         Ok(found.into_iter().next())
+    }
+
+    fn is_installed(&self) -> bool {
+        let path = env::var_os("PATH").unwrap_or_default();
+        env::split_paths(&path).any(|folder| folder.join(&self.program).is_file())
     }
 
     /// Copies an image into the cache. It is saved by its ID, because its tag may move in the meantime.

@@ -30,8 +30,10 @@ impl Cache {
     /// 1. the cache, if the name has a digest or is an ID;
     /// 2. the engines;
     /// 3. the names that [`Cache::load`] has imported;
-    /// 4. the registry;
-    /// 5. an earlier pull of the tag, if the registry is unreachable or limits the rate of pulls.
+    /// 4. the registry.
+    ///
+    /// A tag may stand for another image in each of these places. Its lookup therefore fails if a place gives no
+    /// answer, or if an engine and an archive disagree.
     pub fn resolve(&self, name: &str, sources: &Sources, progress: &dyn Progress) -> Result<Resolved, Error> {
         let id = Digest::parse(name);
         let parsed = if id.is_some() { None } else { Some(Name::parse(name)?) };
@@ -73,14 +75,15 @@ impl Lookup<'_> {
             match self.ask(engine) {
                 Ok(Some(found)) => return self.take_from(engine, &found),
                 Ok(None) => answers.push(format!("{} does not have it", engine.source)),
+                Err(failure) if self.pinned.is_some() || matches!(failure, Failure::Missing) => {
+                    answers.push(format!("{} {failure}", engine.source));
+                }
                 Err(failure) => {
-                    let answer = format!("{} {failure}", engine.source);
-                    // The engine may have a newer image of this name than the sources that follow.
-                    if matches!(failure, Failure::Hung(_) | Failure::Io(_)) {
-                        self.progress
-                            .warn(&format!("{answer}, so it was skipped in the search for {}", self.written));
-                    }
-                    answers.push(answer);
+                    return Err(Error::Engine(format!(
+                        "{0} may have an image of that name, but it {failure}. Make `{0} image inspect` work for this \
+                         user, remove {0} from the PATH, or name the image with its digest (NAME@sha256:...)",
+                        engine.source
+                    )));
                 }
             }
         }
@@ -92,15 +95,14 @@ impl Lookup<'_> {
                 "it is not on this machine. Build it, or load it from an archive".to_owned(),
             ));
         };
-        match self.pull(name) {
-            Err(error @ (Error::Unreachable { .. } | Error::RateLimited(_))) => {
-                let Some((image, digest)) = self.remembered(Source::Registry)? else { return Err(error) };
-                self.progress
-                    .warn(&format!("using an earlier pull of {name}, which may be out of date: {error}"));
-                Ok(Resolved::new(image, digest.as_ref(), Source::Cache))
-            }
-            other => other,
+        let pulled = self.pull(name);
+        if matches!(pulled, Err(Error::Unreachable { .. } | Error::RateLimited(_)))
+            && let Some((image, digest)) = self.remembered(Source::Registry)?
+        {
+            let digest = digest.as_ref().unwrap_or(&image.key);
+            answers.push(format!("to use an earlier pull, write {}@{digest}", self.written));
         }
+        pulled
     }
 
     fn ask(&self, engine: &Engine) -> Result<Option<Inspected>, Failure> {
@@ -108,7 +110,9 @@ impl Lookup<'_> {
         match (engine.inspect(&first), &self.name, &self.pinned) {
             (Ok(found), Some(name), None) => Ok(found.filter(|found| found.has_tag(name))),
             // The digest of an image that was never pushed is its ID, which engines only accept without a name.
-            (Err(Failure::Exited { .. }), Some(_), Some(digest)) => engine.inspect(&digest.to_string()),
+            (Ok(None) | Err(Failure::Exited { .. }), Some(_), Some(digest)) => {
+                engine.inspect(&digest.to_string())
+            }
             (answer, ..) => answer,
         }
     }
@@ -128,12 +132,13 @@ impl Lookup<'_> {
         if let Some((loaded, _)) = self.remembered(Source::Archive)?
             && loaded.id != image.id
         {
-            self.progress.warn(&format!(
-                "using {name} from {engine}, although a different image was loaded under that name. To use the \
-                 loaded image, run `{engine} rmi {name}`",
+            return Err(Error::Engine(format!(
+                "{engine} has an image of that name, and a different one was loaded from an archive. Remove one of \
+                 them, with `{engine} rmi {name}` or `netsplit images remove {id}`",
                 name = self.written,
-                engine = engine.source
-            ));
+                engine = engine.source,
+                id = loaded.id
+            )));
         }
         let digest = self.pinned.clone().or_else(|| found.digest_in_registry(self.name.as_ref()?));
         self.remember(image, digest, engine.source)

@@ -17,7 +17,7 @@ pub enum Source {
     Podman,
     Archive,
     Registry,
-    /// The name had a digest that was cached, or the registry was unavailable and the tag was pulled before.
+    /// The name had a digest that was cached.
     Cache,
 }
 
@@ -33,6 +33,9 @@ impl fmt::Display for Source {
     }
 }
 
+/// The variable in which CI jobs pass credentials to Docker.
+pub(crate) const AUTH_VARIABLE: &str = "DOCKER_AUTH_CONFIG";
+
 /// The places in which a name is looked up, apart from the cache.
 #[derive(Clone, Debug)]
 pub struct Sources {
@@ -40,6 +43,8 @@ pub struct Sources {
     pub engines: Vec<Engine>,
     /// Whether registries are contacted at all.
     pub registries: bool,
+    /// A text in the format of the credential files, which is searched before them.
+    pub credentials: Option<String>,
     /// Files in the format of Docker's `config.json`. The first that has credentials for a registry is used.
     pub credential_files: Vec<PathBuf>,
     /// Replaces `PATH` in the search for credential helpers.
@@ -57,6 +62,7 @@ impl Sources {
         Self {
             engines: Vec::new(),
             registries: false,
+            credentials: None,
             credential_files: Vec::new(),
             helper_path: None,
             proxy: None,
@@ -85,6 +91,7 @@ impl Sources {
         Self {
             engines: vec![Engine::docker(), Engine::podman()],
             registries: true,
+            credentials: env::var(AUTH_VARIABLE).ok().filter(|text| !text.is_empty()),
             credential_files: files.into_iter().flatten().collect(),
             proxy: either(["HTTPS_PROXY", "https_proxy"])
                 .map(|url| Proxy { url, exceptions: either(["NO_PROXY", "no_proxy"]).unwrap_or_default() }),

@@ -5,6 +5,7 @@
 //! subreaper stay on the host, and only their children enter. This is no protection against a hostile program.
 //!
 //! * `layer.rs` mounts the writable layer, and `files.rs` puts files of the host into it.
+//! * `kept.rs` prepares the layer of an earlier container, and `in_memory.rs` saves one that is not on disk.
 //! * `mounts.rs` adds `/proc`, `/sys`, `/dev` and the node's folder, and hides the rest of the host.
 //! * `entry.rs` starts a process in a container.
 //! * `program.rs`, `elf.rs` and `libraries.rs` find a program, and explain why it cannot start.
@@ -14,6 +15,8 @@
 mod elf;
 mod entry;
 mod files;
+mod in_memory;
+mod kept;
 mod layer;
 mod libraries;
 mod mounts;
@@ -26,7 +29,10 @@ use std::{
     fs::{self, File},
     io,
     net::IpAddr,
-    os::unix::fs::{MetadataExt as _, symlink},
+    os::{
+        fd::AsRawFd as _,
+        unix::fs::{MetadataExt as _, symlink},
+    },
     path::{Path, PathBuf},
     process::Command,
     thread,
@@ -40,8 +46,8 @@ use nix::{
 };
 
 pub(crate) use self::view::View;
-use self::written::Written;
 pub use self::{entry::Entry, layer::remove_layers};
+use self::{in_memory::InMemory, written::Written};
 pub use crate::home::wants_own_home;
 
 /// The environment variable with the folder in which the [entries](Entry::publish) of a node's containers are
@@ -55,8 +61,7 @@ const NONE: Option<&str> = None;
 pub struct Layout {
     /// The flattened image, which belongs to the caller. It is never written, so containers can share it.
     pub image: PathBuf,
-    /// The folder for the writable layer. Whatever is there is deleted first, so it must not belong to a container
-    /// that still has processes.
+    /// The folder for the writable layer. It must not belong to a container that still has processes.
     pub layer: PathBuf,
     /// The only folder of the host that is visible. It keeps its canonical path, by which the listener knows it.
     pub folder: PathBuf,
@@ -80,33 +85,45 @@ pub struct Root {
     _namespace: File,
     entry: Entry,
     written: Written,
+    in_memory: Option<InMemory>,
 }
 
 impl Root {
-    /// Creates a container. The caller needs `CAP_SYS_ADMIN` in its user namespace, and may have threads.
+    /// Creates a container with an empty layer. The caller needs `CAP_SYS_ADMIN` in its user namespace, and may have
+    /// threads.
     pub fn mount(layout: &Layout) -> io::Result<Self> {
+        remove_layers(&layout.layer)?;
+        Self::resume(layout)
+    }
+
+    /// Works like [`Self::mount`], but keeps what an earlier container has written to the layer. That container may
+    /// have had another image and other [files](Layout::files).
+    pub fn resume(layout: &Layout) -> io::Result<Self> {
         let canonical = |path: &Path| path.canonicalize().map_err(cannot(format!("find {}", path.display())));
         let (image, folder) = (canonical(&layout.image)?, canonical(&layout.folder)?);
         let layer = layer::create(&layout.layer)?;
         let tmp = layout.shared.as_deref().map(layer::create_shared_tmp).transpose()?;
         let layout = Layout { image, layer, folder, ..layout.clone() };
         let sources = files::open_sources(&layout.files)?;
-        let (namespace, written) = on_thread(|| {
+        kept::prepare(&layout)?;
+        let on_disk = File::open(&layout.layer)?;
+        let (namespace, written, in_memory) = on_thread(|| {
             unshare(CloneFlags::CLONE_NEWNS).map_err(cannot("create a mount namespace"))?;
             // Without this, the next mounts could propagate to the whole machine.
             mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)
                 .map_err(cannot("keep the container's mounts from the host"))?;
             umask(Mode::from_bits_truncate(0o022));
             let namespace = File::open("/proc/thread-self/ns/mnt")?;
-            let root = layer::mount_over_image(&layout)?;
-            files::add(&root, &layout, &sources)?;
-            let written = Written::begin(File::open(layout.layer.join(layer::UPPER))?)?;
+            let (root, in_memory) = layer::mount_over_image(&layout, &on_disk)?;
+            let copies = files::add(&root, &layout, &sources)?;
+            kept::record(&path_of(&on_disk), &layout.image, &copies)?;
+            let written = Written::new(File::open(layout.layer.join(layer::UPPER))?, copies);
             mounts::attach(&root, &layout.folder, tmp.as_deref())?;
             mounts::switch_to(&root)?;
             check_entrance(&namespace)?;
-            Ok((namespace, written))
+            Ok((namespace, written, in_memory))
         })?;
-        Ok(Self { entry: Entry::new(&namespace, layout)?, _namespace: namespace, written })
+        Ok(Self { entry: Entry::new(&namespace, layout)?, _namespace: namespace, written, in_memory })
     }
 
     pub fn entry(&self) -> &Entry {
@@ -116,6 +133,12 @@ impl Root {
     /// Returns a file that a process has written into the layer, and that may hold its data.
     pub fn data_in_layer(&self) -> io::Result<Option<PathBuf>> {
         self.written.data()
+    }
+
+    /// Makes sure that [`Self::resume`] will find the layer, even if it is in memory. Call this after the container's
+    /// processes have exited.
+    pub fn save_layer(&self) -> io::Result<()> {
+        self.in_memory.as_ref().map_or(Ok(()), |layer| layer.save(&self.written.upper()))
     }
 }
 
@@ -177,6 +200,11 @@ fn cannot<E: Into<io::Error>>(action: impl Display) -> impl FnOnce(E) -> io::Err
         let error = error.into();
         io::Error::new(error.kind(), format!("cannot {action}: {error}"))
     }
+}
+
+/// Returns a path that leads to an open folder, even if a mount hides it or it is in another mount namespace.
+fn path_of(folder: &File) -> PathBuf {
+    format!("/proc/self/fd/{}", folder.as_raw_fd()).into()
 }
 
 /// Returns the place of a container's absolute path below the folder `root`.

@@ -9,6 +9,9 @@ use crate::{processes, records};
 pub const FILE: &str = "upgrade";
 /// The environment variable that passes the upgrade to a launcher.
 pub const VARIABLE: &str = "NETSPLIT_UPGRADE";
+/// The variable of an upgrade that names its secret variables, separated by commas. It is a variable, because the
+/// launcher in a pod of an earlier release rejects unknown records.
+pub const SECRETS_VARIABLE: &str = "NETSPLIT_SECRET_NAMES";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Upgrade {
@@ -66,9 +69,14 @@ impl Upgrade {
         Ok(all.processes.into_iter().find(|(process, _)| process == name).unwrap_or_default().1)
     }
 
-    /// Returns the variables and arguments as one text for users.
+    /// Returns the variables and arguments as one text for users, without the values of secrets.
     pub fn options(&self) -> String {
-        let variables = self.environment.iter().map(|(name, value)| format!("{name}={value}"));
+        let (lists, own): (Vec<_>, Vec<_>) =
+            self.environment.iter().partition(|(name, _)| name == SECRETS_VARIABLE);
+        let is_secret = |name: &str| lists.iter().any(|(_, names)| names.split(',').any(|one| one == name));
+        let variables = own
+            .iter()
+            .map(|(name, value)| format!("{name}={}", if is_secret(name) { "<secret>" } else { value }));
         variables.chain(self.args.iter().cloned()).collect::<Vec<_>>().join(" ")
     }
 
@@ -87,6 +95,13 @@ impl Upgrade {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_options_have_no_value_of_a_secret() {
+        let environment = [("A", "1"), ("B", "2"), (SECRETS_VARIABLE, "B,C")];
+        let environment = environment.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+        assert_eq!(Upgrade { environment, ..Upgrade::default() }.options(), "A=1 B=<secret>");
+    }
 
     #[test]
     fn an_upgrade_is_read_as_it_was_written_and_adds_to_a_command() {

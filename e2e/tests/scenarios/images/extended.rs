@@ -8,11 +8,11 @@ use std::{
     process::Command,
 };
 
-use netsplit_e2e::{Ended, Lab, PATIENCE, Pushed, Registry, document, exit, until};
+use netsplit_e2e::{Lab, PATIENCE, Pushed, Registry, document, exit, until};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
-use super::{PERL, chain, experiment, kill, report, software_in, testnet};
+use super::{PERL, assert_refused, chain, experiment, kill, report, software_in, testnet};
 use crate::{
     everywhere::{Place as _, crash_points::Crashing, single_processes},
     here::Here,
@@ -42,12 +42,6 @@ fn push_release(lab: &Lab, registry: &Registry, tag: &str, release: &str) -> Pus
 /// Returns a testnet of one node that stores ten blocks a second, which keeps the runs of a search short.
 fn quick_testnet(place: &Here, image: &str) -> String {
     Crashing { place, perl: "node-perl", image }.testnet("none")
-}
-
-#[track_caller]
-fn assert_refused(ended: &Ended, parts: &[&str]) {
-    let is_explained = parts.iter().all(|part| ended.stderr.contains(part));
-    assert!(ended.code == Some(exit::USAGE) && is_explained, "{parts:?}: {ended:#?}");
 }
 
 #[test]
@@ -159,30 +153,22 @@ fn a_sidecar_gets_a_new_image_and_is_restarted_alone() {
 }
 
 #[test]
-fn a_file_that_runs_with_the_programs_of_the_host_uses_its_image_only_on_request() {
+fn a_file_that_names_an_image_runs_the_programs_of_the_host_only_on_request() {
     const IMAGE: &str = "localhost/node:v1";
     let lab = Lab::new().with_images();
     lab.load_image(IMAGE, &[(Path::new(PERL), "perl".to_owned())], "0:0");
     let file = lab.write("boxed.yaml", &(testnet(&chain("perl", IMAGE)) + &experiment(&kill(), None)));
-    // Returns the image in which the node ran, the report's warnings, and the output.
-    let run = |options: &[&str]| {
-        let ended = lab.run(&[&["run", &file, "--report", "report"], options].concat());
-        assert_eq!(ended.code, Some(exit::PASSED), "{ended:#?}");
+    for (options, expected) in
+        [(&[][..], IMAGE), (&["--images", "never"], ""), (&["--images", "always"], IMAGE)]
+    {
+        lab.ok(&[&["run", &file, "--report", "report"], options].concat());
         let report = report(&lab);
-        (report["software"][0]["image"].clone(), report["warnings"].clone(), ended.stdout + &ended.stderr)
-    };
-
-    let (image, warnings, output) = run(&[]);
-    let warning = warnings[0].as_str().unwrap_or_else(|| panic!("the report has no warning: {output}"));
-    assert!(image == "" && warning.contains("--images always"), "{image}: {warning}");
-    assert!(output.contains(warning), "{output}");
-    assert!(lab.report("report.html").contains("--images always"));
-    for (mode, expected) in [("never", ""), ("always", IMAGE)] {
-        let (image, warnings, output) = run(&["--images", mode]);
-        assert!(image == expected && warnings.is_null(), "{mode}: {image}, {warnings}: {output}");
+        assert!(report["software"][0]["image"] == expected && report["warnings"].is_null(), "{report:#}");
+        let repeat = report["about"]["repeat"].as_str().unwrap();
+        assert_eq!(repeat.contains("--images never"), expected.is_empty(), "{repeat}");
     }
 
-    for (started, asked) in [("never", "always"), ("always", "never")] {
+    for (started, asked) in [("never", "auto"), ("never", "always"), ("always", "never")] {
         lab.ok(&["up", "-f", &file, "--detach", "--images", started]);
         assert_refused(&lab.run(&["run", &file, "--images", asked]), &["--images"]);
         lab.ok(&["down"]);
@@ -200,7 +186,7 @@ fn checksum_of_cache(lab: &Lab) -> Vec<u8> {
 }
 
 #[test]
-fn a_testnet_keeps_its_image_and_a_node_keeps_its_layer_until_the_testnet_stops() {
+fn a_testnet_keeps_its_image_and_a_node_keeps_its_layer_until_the_testnet_is_deleted() {
     let (lab, registry) = (Lab::new().with_images(), Registry::open());
     let first = push_release(&lab, &registry, "latest", "first");
     lab.ok(&["images", "pull", &first.name]);
@@ -228,10 +214,9 @@ fn a_testnet_keeps_its_image_and_a_node_keeps_its_layer_until_the_testnet_stops(
     assert_eq!(checksum_of_cache(&lab), cached);
     let second = push_release(&lab, &registry, "latest", "second");
     lab.ok(&["start", "boxed"]);
-    assert_runs(&first, "first");
-    lab.passes(&lab.write("kill.yaml", &experiment(&kill(), None)));
-    let warnings = report(&lab)["warnings"].to_string();
-    assert!(warnings.contains("the testnet keeps the old one"), "{warnings}");
+    assert_runs(&first, "changed");
+    let kill = lab.write("kill.yaml", &experiment(&kill(), None));
+    assert_refused(&lab.run(&["run", &kill]), &["still has the old one"]);
     lab.ok(&["down"]);
 
     lab.ok(&["up", "-f", &file, "--detach"]);

@@ -41,7 +41,7 @@ use super::{
     LAUNCH_COMMAND, SANDBOX_COMMAND,
     client::{Client, io_error, unexpected},
     config::LocalConfig,
-    containers::{Assigned, Containers, LAYERS},
+    containers::{Assigned, Containers, LAYERS, SETUP_LAYERS},
     cpu_waits::Meters,
     files::{is_file_name, write_files},
     network::{MAX_NODES, Network},
@@ -90,7 +90,8 @@ impl LocalBackend {
         for directory in [&config.state_dir, &logs, &config.state_dir.join("nodes")] {
             fs::create_dir_all(directory).map_err(io_error(format!("create {}", directory.display())))?;
         }
-        remove_layers(&config.state_dir.join(LAYERS)).map_err(io_error("clean up after an earlier start"))?;
+        remove_layers(&config.state_dir.join(LAYERS).join(SETUP_LAYERS))
+            .map_err(io_error("clean up after an earlier start"))?;
         let log = logs.join("netsplit.log");
         let log = fs::File::options()
             .create(true)
@@ -541,6 +542,7 @@ impl Backend for LocalBackend {
         timeout(HELLO_TIMEOUT, self.gone())
             .await
             .map_err(|_| BackendError::Failed("the sandbox did not end".to_owned()))?;
-        remove_layers(&self.config.state_dir.join(LAYERS)).map_err(io_error("clean up after the containers"))
+        remove_layers(&self.config.state_dir.join(LAYERS).join(SETUP_LAYERS))
+            .map_err(io_error("clean up after the ceremony"))
     }
 }

@@ -23,8 +23,10 @@ use serde::{Deserialize, Serialize};
 pub use self::overlay::OverlayFile;
 pub(crate) use self::{assigned::Assigned, mounted::Mounted};
 
-/// The folder with the writable layers of all containers. They last until the testnet stops.
+/// The folder with the writable layers of all containers. Those of the nodes last as long as their data.
 pub(crate) const LAYERS: &str = "layers";
+/// The folder below [`LAYERS`] for the containers of the ceremony, which last until the testnet stops.
+pub(crate) const SETUP_LAYERS: &str = ".setup";
 
 /// The containers of a node. The keys are [`MAIN_PROCESS`](netsplit_node_shim::launch::MAIN_PROCESS) and the name
 /// of each sidecar that has an image. The map is empty for a node that runs the host's programs.
@@ -60,6 +62,8 @@ pub struct Container {
 #[derive(Debug, Default)]
 struct Site {
     layer: PathBuf,
+    /// Whether the layer is that of an earlier start of the testnet.
+    is_kept: bool,
     folder: PathBuf,
     shared: Option<PathBuf>,
     address: Option<IpAddr>,
@@ -84,8 +88,9 @@ impl Container {
     }
 
     fn mount(&self, site: Site) -> io::Result<Root> {
-        let Site { layer, folder, shared, address } = site;
-        let root = Root::mount(&Layout {
+        let Site { layer, is_kept, folder, shared, address } = site;
+        let mount = if is_kept { Root::resume } else { Root::mount };
+        let root = mount(&Layout {
             image: self.root.clone(),
             layer,
             folder,

@@ -9,7 +9,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use netsplit_backend::{BackendError, LOG_BEGINNING_BYTES, LogAsks, LogSink};
+use netsplit_backend::{BackendError, LogAsks, LogSink};
 use tokio::time::sleep;
 
 use super::{client::io_error, logs::rotated_path};
@@ -40,10 +40,11 @@ async fn read(log: &Path, asks: LogAsks, sink: &dyn LogSink) -> io::Result<()> {
     let mut rotated = changed_at(&rotated_path)?;
     let mut beginning = Vec::new();
     let mut offset = file.seek(SeekFrom::End(0))?;
-    File::open(log)?.take(offset.min(LOG_BEGINNING_BYTES.into())).read_to_end(&mut beginning)?;
+    let wanted = u64::from(sink.beginning_bytes());
+    File::open(log)?.take(offset.min(wanted)).read_to_end(&mut beginning)?;
     let mut piece = vec![0; PIECE_BYTES];
     let mut tail = before(&file, offset)?;
-    let is_partial = offset > u64::from(LOG_BEGINNING_BYTES) || rotated.is_some();
+    let is_partial = offset > wanted || rotated.is_some();
     sink.opened((offset > 0 || rotated.is_some()).then_some(&beginning), is_partial);
     while asks.has_changed().is_ok() {
         let asked = *asks.borrow();
@@ -114,6 +115,10 @@ mod tests {
     impl LogSink for RecordingSink {
         fn restarted(&self) {
             unreachable!("only pods have containers");
+        }
+
+        fn beginning_bytes(&self) -> u32 {
+            0
         }
 
         fn opened(&self, _: Option<&[u8]>, _: bool) {}

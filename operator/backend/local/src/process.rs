@@ -290,6 +290,7 @@ impl Node {
     pub(super) fn command(&self, argv: &[String]) -> Result<Command, String> {
         let (program, arguments) = argv.split_first().ok_or("an empty command")?;
         let mut command = Command::new(program);
+        command.env_clear().envs(netsplit_node_shim::host_variables::inherited());
         command.args(arguments).current_dir(&self.spec.directory).env("NETSPLIT_NODE", &self.spec.name);
         command.envs(self.current.lock().startup.environment.iter().map(|(name, value)| (name, value)));
         self.pass_containers(&mut command);

@@ -243,7 +243,10 @@ impl Sandbox {
                 {
                     warn!(%error, "the orphan killer has not exited");
                 }
-                ended.map(|()| Response::Done)?
+                // Only a testnet whose data is about to be deleted has a limit.
+                let saved =
+                    if limit.is_none() { self.nodes.lock().await.save_layers().await } else { Ok(()) };
+                ended.and(saved).map(|()| Response::Done)?
             }
             Request::Doctor { scratch } => Response::Checks(doctor::checks_in_hub(&scratch).await),
             Request::AgentPid => self.agents.pid().await.map(Response::Pid).map_err(Failure::Failed)?,

@@ -50,7 +50,7 @@ pub enum ImagesCommand {
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
     },
-    /// Remove images from the cache, unless a testnet is running them
+    /// Remove images from the cache, unless a running or stopped testnet needs them
     #[command(after_help = "Example:\n  netsplit images remove ghcr.io/our/chain:v1.4.0")]
     Remove {
         /// The names, IDs or digests of the images

@@ -1,6 +1,6 @@
 //! `netsplit images`: lists and changes this machine's cache of images.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use netsplit_engine::{outcome::mebibytes, software::short_digest, table};
 use netsplit_host::error_chain;
 use netsplit_images::{Cache, Error, Listed, Source, Sources};
@@ -8,11 +8,17 @@ use serde_json::json;
 
 use crate::{
     cli::{ImagesArgs, ImagesCommand},
-    images::progress::{self, Display},
+    images::{
+        needed,
+        progress::{self, Display},
+    },
     problem::Usage,
 };
 
 pub fn run(args: &ImagesArgs) -> Result<()> {
+    if let Some(ImagesCommand::Remove { names }) = &args.command {
+        ensure_unneeded(names).map_err(|error| Usage(format!("{error:#}")))?;
+    }
     let done = Cache::of_user().and_then(|cache| match &args.command {
         None => list(&cache, args.list.json),
         Some(ImagesCommand::List(own)) => list(&cache, own.json || args.list.json),
@@ -42,6 +48,23 @@ pub fn run(args: &ImagesArgs) -> Result<()> {
         }),
     });
     Ok(done.map_err(|error| Usage(error_chain(&error)))?)
+}
+
+/// Fails if a testnet could not resume without one of these images.
+fn ensure_unneeded(wanted: &[String]) -> Result<()> {
+    let cache = Cache::of_user()?;
+    for name in wanted {
+        for image in cache.find(name)? {
+            let testnets = needed::testnets(&cache, &image.id)?;
+            ensure!(
+                testnets.is_empty(),
+                "the image {name} is in use by {}, so nothing was removed. A testnet needs its images until \
+                 `netsplit down` deletes it with its data",
+                testnets.join(" and ")
+            );
+        }
+    }
+    Ok(())
 }
 
 fn list(cache: &Cache, is_json: bool) -> Result<(), Error> {

@@ -4,22 +4,20 @@
 use std::sync::{Once, OnceLock};
 
 use clap::ValueEnum as _;
-use netsplit_backend_local::LocalConfig;
-use netsplit_chain_api::{Pods, Program};
+use netsplit_chain_api::Pods;
 use netsplit_plan::plan_testnet;
-use netsplit_spec::{Experiment, NodeGroup, Sidecar, Testnet};
-use netsplit_supervisor::{programs, upgrades};
+use netsplit_spec::{Experiment, NodeGroup, Problem, Sidecar, Testnet};
 
-use super::Need;
 use crate::{
     chains,
     cli::{ImageMode, Place, PlaceArgs},
-    preflight,
     problem::Usage,
 };
 
-const VARIABLE: &str = "NETSPLIT_IMAGES";
-/// The number of images that a warning names.
+pub const VARIABLE: &str = "NETSPLIT_IMAGES";
+/// The advice that ends each refusal of an image.
+const USE_HOST: &str = "pass `--images never` to run this machine's programs instead";
+/// The number of images that a message names.
 const NAMED_IMAGES: usize = 3;
 
 static REQUESTED: OnceLock<Requested> = OnceLock::new();
@@ -30,6 +28,14 @@ struct Requested {
     mode: ImageMode,
     /// Whether the mode comes from `--images`. Unlike the variable, the option also applies to existing testnets.
     is_option: bool,
+}
+
+impl Requested {
+    /// Returns the mode for a testnet that exists. The variable can only leave it on the host.
+    fn for_existing(self, existing: &Testnet) -> ImageMode {
+        let applies = self.is_option || (self.mode == ImageMode::Never && !existing.in_images);
+        if applies { self.mode } else { ImageMode::Auto }
+    }
 }
 
 /// Reads the mode of this command from `--images` or from the environment. Only the first call has an effect.
@@ -52,92 +58,96 @@ fn requested() -> Requested {
     REQUESTED.get().copied().unwrap_or_default()
 }
 
-/// Returns the mode that `--images` asks of an existing testnet, or `None` if it keeps its decision.
-fn explicit_mode() -> Option<ImageMode> {
-    let Requested { mode, is_option } = requested();
-    (is_option && mode != ImageMode::Auto).then_some(mode)
-}
-
-/// Decides for a new testnet, on which these experiments will run.
-pub fn for_new(mut testnet: Testnet, experiments: &[&Experiment], place: Place) -> Result<Testnet, Usage> {
+/// Decides for a new testnet.
+pub fn for_new(mut testnet: Testnet, place: Place) -> Result<Testnet, Usage> {
     if place == Place::Machine {
-        testnet.in_images = decide(requested().mode, &testnet, || host_obstacle(&testnet, experiments))?;
+        testnet.in_images = decide(requested().mode, &testnet)?;
     }
     Ok(testnet)
 }
 
-/// Decides for a stopped testnet that resumes as `wanted`.
-pub fn for_stopped(wanted: &Testnet, kept: &Testnet) -> Result<bool, Usage> {
-    explicit_mode().map_or(Ok(kept.in_images), |mode| decide(mode, wanted, || None))
+/// Decides for an existing testnet that is to run as `wanted`.
+pub fn for_existing(wanted: &Testnet, existing: &Testnet) -> Result<bool, Usage> {
+    decide(requested().for_existing(existing), wanted)
 }
 
-/// Returns whether [`ensure_same`] has anything to check.
-pub fn is_explicit() -> bool {
-    explicit_mode().is_some()
+/// Decides for a stopped testnet that resumes without a file. Only `--images` changes its decision.
+pub fn for_unchanged(kept: &Testnet) -> Result<bool, Usage> {
+    if requested().is_option { for_existing(kept, kept) } else { Ok(kept.in_images) }
 }
 
-/// Fails if `--images` contradicts the decision of a running testnet.
+/// Fails if a running testnet does not run what this command would choose.
 pub fn ensure_same(running: &Testnet) -> Result<(), Usage> {
-    if for_stopped(running, running)? == running.in_images {
+    if for_existing(running, running)? == running.in_images {
         return Ok(());
     }
-    let (how, mode) = if running.in_images {
-        ("in its images", "never")
+    let name = &running.name;
+    Err(Usage(if running.in_images {
+        format!(
+            "testnet `{name}` runs in its images, and `--images never` applies only when it starts: run `netsplit stop \
+             {name}`, then `netsplit start {name} --images never`"
+        )
     } else {
-        ("with this machine's programs", "always")
-    };
-    Err(Usage(format!(
-        "testnet `{0}` runs {how}, and `--images {mode}` applies only when it starts: run `netsplit stop {0}`, then \
-         `netsplit start {0} --images {mode}`",
-        running.name
-    )))
+        format!(
+            "testnet `{name}` runs this machine's programs instead of its images: run `netsplit stop {name}`, then \
+             `netsplit start {name} --images always`, or pass `--images never` to use it as it is"
+        )
+    }))
 }
 
-/// Decides for `netsplit validate`, whose result must not depend on which programs are installed.
-pub fn for_validation(testnet: &Testnet, experiment: Option<&Experiment>) -> Result<Testnet, Usage> {
-    let unfit = || netsplit_spec::fits(netsplit_spec::Place::OneMachine, testnet, experiment).err();
-    let in_images = decide(requested().mode, testnet, || Some(Obstacle::Other(unfit()?.to_string())))?;
-    Ok(Testnet { in_images, ..testnet.clone() })
-}
-
-/// The reason why a testnet cannot run with the host's programs.
-enum Obstacle {
-    /// The user has chosen a program with a variable, and so does not expect an image in its place.
-    WrongVariable(String),
-    Other(String),
-}
-
-/// Returns whether a testnet runs in its images. If neither way works, it chooses the host, whose checks say why.
-fn decide(
-    mode: ImageMode,
-    testnet: &Testnet,
-    obstacle: impl FnOnce() -> Option<Obstacle>,
-) -> Result<bool, Usage> {
-    let refuse = |why: &str| Err(Usage(format!("testnet `{}` cannot start: {why}", testnet.name)));
-    match mode {
-        ImageMode::Never => Ok(false),
-        ImageMode::Auto if !testnet.chain.is_declared() || !may_name_images(testnet) => Ok(false),
-        ImageMode::Auto => match obstacle() {
-            Some(obstacle) if every_node_has_image(testnet) => match obstacle {
-                Obstacle::WrongVariable(why) => refuse(&why),
-                Obstacle::Other(_) => Ok(true),
-            },
-            _ => Ok(false),
-        },
-        ImageMode::Always => match named_images(testnet) {
-            Err(mistake) => refuse(&mistake),
-            Ok(named) if !testnet.chain.is_declared() && named.is_empty() => Ok(false),
-            Ok(_) if !testnet.chain.is_declared() => refuse(
-                "`--images always` needs a declared chain, because the built-in chain runs in images only on \
-                 Kubernetes: remove the groups' `image`, or pass `--images never`",
-            ),
-            Ok(_) if every_node_has_image(testnet) => Ok(true),
-            Ok(_) => refuse(
-                "`--images always` needs an image for every node: add `image` to the Chain or to each group, or set \
-                 the parameters that the Chain's `image` reads",
-            ),
-        },
+/// Returns whether a testnet runs in its images.
+fn decide(mode: ImageMode, testnet: &Testnet) -> Result<bool, Usage> {
+    let refuse = |why: &str| Usage(format!("testnet `{}` cannot start: {why}", testnet.name));
+    let is_declared = testnet.chain.is_declared();
+    if mode == ImageMode::Never || (mode == ImageMode::Auto && !is_declared) {
+        return Ok(false);
     }
+    let named = named_images(testnet).map_err(|mistake| refuse(&mistake))?;
+    let remedy =
+        "add `image` to the Chain or to each group, or set the parameters that the Chain's `image` reads";
+    match (is_declared, named.is_empty()) {
+        (true, true) if mode == ImageMode::Always => {
+            Err(refuse(&format!("`--images always` needs an image for every node: {remedy}")))
+        }
+        (_, true) => Ok(false),
+        (true, false) if every_node_has_image(testnet) => Ok(true),
+        (true, false) => Err(refuse(&format!(
+            "it names images ({}), but not one for every node: {remedy}, or {USE_HOST}",
+            netsplit_backend::first_few(&named, NAMED_IMAGES)
+        ))),
+        (false, false) => Err(refuse(
+            "`--images always` needs a declared chain, because the built-in chain runs in images only on Kubernetes: \
+             remove the groups' `image`, or pass `--images never`",
+        )),
+    }
+}
+
+/// Returns a problem for each upgrade on this machine whose `program` would run in place of its `image`.
+pub fn replaced_upgrades(experiment: &Experiment, testnet: &Testnet) -> Vec<Problem> {
+    if !is_declared_on_host(testnet) || requested().mode == ImageMode::Never {
+        return Vec::new();
+    }
+    let why = format!("needs the nodes to run in images: give every node an `image`, or {USE_HOST}");
+    let document = format!("Experiment/{}", experiment.name);
+    let replaced = experiment.upgrades().filter(|(_, to)| to.image.is_some() && to.program.is_some());
+    replaced
+        .map(|(n, _)| {
+            experiment.origin.problem(&document, &format!("spec.faults[{n}].to.image"), why.clone())
+        })
+        .collect()
+}
+
+/// Returns whether the user has chosen the host's programs over images that a run names. A command that repeats
+/// the run has to make the same choice.
+pub fn overrides_images(experiment: &Experiment, testnet: &Testnet) -> bool {
+    requested().mode == ImageMode::Never
+        && is_declared_on_host(testnet)
+        && (experiment.upgrades().any(|(_, to)| to.image.is_some())
+            || named_images(testnet).is_ok_and(|named| !named.is_empty()))
+}
+
+fn is_declared_on_host(testnet: &Testnet) -> bool {
+    testnet.chain.is_declared() && !testnet.in_images
 }
 
 /// Returns whether any `image` is written for the testnet. This renders nothing, so the image may still be empty.
@@ -167,65 +177,12 @@ fn every_node_has_image(testnet: &Testnet) -> bool {
     chains::of(&plan_testnet(testnet)).is_ok_and(|chain| matches!(chain.pods(), Ok(Pods::OwnImage { .. })))
 }
 
-/// Runs the checks for the host's programs. A problem that images cannot solve either is no obstacle.
-fn host_obstacle(testnet: &Testnet, experiments: &[&Experiment]) -> Option<Obstacle> {
-    let testnet = Testnet { in_images: false, ..testnet.clone() };
-    let check = |experiment: &&Experiment| {
-        experiment.upgrades().next()?;
-        let testnet = testnet.started_for(experiment);
-        netsplit_spec::validate(experiment, &testnet).ok()?;
-        upgrades::validate(experiment, &testnet).err()
-    };
-    let error = preflight::host_programs(&testnet).err().or_else(|| experiments.iter().find_map(check))?;
-    let fits = |place| {
-        let mut all = experiments.iter().map(|experiment| Some(*experiment)).chain([None]);
-        all.all(|experiment| netsplit_spec::fits(place, &testnet, experiment).is_ok())
-    };
-    // Such a file names a local program, so the useful error is that this is missing.
-    if fits(netsplit_spec::Place::OneMachine) && !fits(netsplit_spec::Place::Images) {
-        return None;
-    }
-    let other = || Obstacle::Other(format!("{error:#}"));
-    Some(wrong_variable(&testnet, experiments).map_or_else(other, Obstacle::WrongVariable))
-}
-
-/// Returns the error of a program whose variable does not lead to it.
-fn wrong_variable(testnet: &Testnet, experiments: &[&Experiment]) -> Option<String> {
-    let config = LocalConfig::new(".".into()).ok()?;
-    let upgrades = experiments.iter().flat_map(|experiment| experiment.upgrades());
-    let of_upgrades =
-        upgrades.filter_map(|(_, to)| Some(Program::named(to.program.as_ref()?, None, "Experiment")));
-    let mut given = chains::programs(testnet)
-        .ok()?
-        .into_iter()
-        .chain(of_upgrades)
-        .filter(chains::has_path_in_environment);
-    given.find_map(|program| programs::find(&program, &config).err()).map(|error| format!("{error:#}"))
-}
-
-/// Returns the lines that follow the error of a failed pull. They say how to run without the image.
-pub(super) fn why_not_host(testnet: &Testnet, need: Need<'_>) -> String {
-    let experiments = if let Need::Upgrades(experiment) = need { vec![experiment] } else { Vec::new() };
-    let why = match (requested().mode, host_obstacle(testnet, &experiments)) {
-        (ImageMode::Always, _) => format!("`--images always` or {VARIABLE} asks for the images"),
-        (_, Some(Obstacle::Other(why) | Obstacle::WrongVariable(why))) => why,
-        (_, None) => "an upgrade needs images".to_owned(),
-    };
-    let hints = testnet
-        .declarations()
-        .into_iter()
-        .filter_map(|chain| Some((chain.name.clone(), chain.install.clone()?)));
-    // The error of a missing program has its Chain's hint already.
-    let hints = hints.filter(|(_, hint)| !why.contains(hint));
-    let hints = hints.map(|(chain, hint)| format!("\nto get the programs of the Chain `{chain}`: {hint}"));
-    format!("\nthis machine's programs were not used: {why}{}", hints.collect::<Vec<_>>().concat())
-}
-
-/// Returns a hint for a testnet that cannot run the host's programs, and in which only some nodes have an image.
-pub fn hint_for_host(testnet: &Testnet) -> Option<&'static str> {
-    let is_open = requested().mode == ImageMode::Auto && testnet.chain.is_declared();
-    (is_open && !named_images(testnet).ok()?.is_empty() && !every_node_has_image(testnet))
-        .then_some("the testnet would run in its images if every node had one: add `image` to the Chain or to each group")
+/// Returns the lines that follow the error of a failed lookup. They say how to run without the image.
+pub(super) fn advice_for_host(testnet: &Testnet) -> String {
+    let hints = testnet.declarations().into_iter().filter_map(|chain| {
+        Some(format!("\nto get the programs of the Chain `{}`: {}", chain.name, chain.install.as_ref()?))
+    });
+    format!("\nhint: {USE_HOST}{}", hints.collect::<Vec<_>>().concat())
 }
 
 /// Returns the warning for a testnet on this machine whose images are not used, unless the user has asked for that.
@@ -236,7 +193,7 @@ fn warning(testnet: &Testnet) -> Option<String> {
     // An error in a template is reported when the testnet starts.
     let unused = named_images(testnet).ok().filter(|named| !named.is_empty())?;
     let remedy = if testnet.chain.is_declared() {
-        "`--images always` uses them"
+        "`netsplit start --images always` uses them"
     } else {
         "the built-in chain runs in images only on Kubernetes"
     };
@@ -276,23 +233,31 @@ mod tests {
     }
 
     #[test]
-    fn auto_uses_images_only_if_the_host_cannot_run_the_testnet_and_every_node_has_one() {
-        let missing = || Some(Obstacle::Other("missing".to_owned()));
-        let all = testnet(DECLARED, ["image: a"; 2]);
-        assert!(decide(ImageMode::Auto, &all, missing).unwrap());
-        assert!(!decide(ImageMode::Auto, &all, || None).unwrap());
-        assert!(!decide(ImageMode::Never, &all, missing).unwrap());
-        assert!(!decide(ImageMode::Auto, &testnet(DECLARED, ["image: a", ""]), missing).unwrap());
-        assert!(!decide(ImageMode::Auto, &testnet(BUILT_IN, ["image: a"; 2]), missing).unwrap());
-        let unchecked = || unreachable!("a testnet without images is not checked");
-        assert!(!decide(ImageMode::Auto, &testnet(DECLARED, [""; 2]), unchecked).unwrap());
-        let wrong = || Some(Obstacle::WrongVariable("NETSPLIT_A is wrong".to_owned()));
-        assert!(decide(ImageMode::Auto, &all, wrong).unwrap_err().0.ends_with("NETSPLIT_A is wrong"));
+    fn auto_runs_each_named_image_of_a_declared_chain_or_refuses() {
+        let auto = |chain, groups| decide(ImageMode::Auto, &testnet(chain, groups)).ok();
+        assert_eq!(auto(DECLARED, ["image: a"; 2]), Some(true));
+        assert_eq!(auto(DECLARED, ["image: a", ""]), None);
+        assert_eq!(auto(DECLARED, ["", "sidecars: [{name: s, command: s, image: b}]"]), None);
+        assert_eq!(auto(DECLARED, [""; 2]), Some(false));
+        assert_eq!(auto(BUILT_IN, ["image: a"; 2]), Some(false));
+        assert!(!decide(ImageMode::Never, &testnet(DECLARED, ["image: a", ""])).unwrap());
+    }
+
+    #[test]
+    fn the_variable_does_not_take_an_existing_testnet_out_of_its_images() {
+        let on_host = testnet(DECLARED, ["image: a"; 2]);
+        let in_images = Testnet { in_images: true, ..on_host.clone() };
+        let never =
+            |is_option, existing| Requested { mode: ImageMode::Never, is_option }.for_existing(existing);
+        assert_eq!(never(false, &in_images), ImageMode::Auto);
+        assert_eq!([never(true, &in_images), never(false, &on_host)], [ImageMode::Never; 2]);
+        assert!(ensure_same(&on_host).unwrap_err().0.contains("instead of its images"));
+        ensure_same(&in_images).unwrap();
     }
 
     #[test]
     fn always_never_runs_a_named_image_as_a_program_of_the_host() {
-        let always = |chain, groups| decide(ImageMode::Always, &testnet(chain, groups), || None).ok();
+        let always = |chain, groups| decide(ImageMode::Always, &testnet(chain, groups)).ok();
         assert_eq!(always(DECLARED, ["image: a"; 2]), Some(true));
         assert_eq!(always(DECLARED, ["image: a", ""]), None);
         assert_eq!(always(DECLARED, [""; 2]), None);
@@ -303,7 +268,7 @@ mod tests {
     #[test]
     fn only_unused_images_cause_a_warning() {
         let named = testnet(DECLARED, ["image: a", "sidecars: [{name: s, command: s, image: b}]"]);
-        assert!(warning(&named).unwrap().ends_with("(a, b): `--images always` uses them"));
+        assert!(warning(&named).unwrap().ends_with("(a, b): `netsplit start --images always` uses them"));
         assert_eq!(warning(&Testnet { in_images: true, ..named }), None);
         assert_eq!(warning(&testnet(DECLARED, [""; 2])), None);
     }

@@ -39,8 +39,13 @@ impl Cache {
         Ok(listed)
     }
 
-    /// Removes the images that have this name, ID or digest, with all their names, and returns them. An ID or
-    /// a digest may be shortened to 12 digits. If one of the images is open in any process, none is removed.
+    /// Returns the images that have this name, ID or digest. An ID or a digest may be shortened to 12 digits.
+    pub fn find(&self, name_or_id_or_digest: &str) -> Result<Vec<Listed>, Error> {
+        self.describe(&matching(name_or_id_or_digest, &self.names()?, self.ids()?))
+    }
+
+    /// Removes the images that [`Self::find`] returns, with all their names. If one of the images is open in any
+    /// process, none is removed.
     pub fn remove(&self, name_or_id_or_digest: &str) -> Result<Vec<Listed>, Error> {
         self.sweep()?;
         let ids = matching(name_or_id_or_digest, &self.names()?, self.ids()?);

@@ -1,7 +1,8 @@
 //! The names and digests under which the cached images are known.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +31,9 @@ pub(crate) struct Names {
     pub(super) aliases: BTreeMap<Digest, Digest>,
     /// Maps each ID to its first known digest in a registry, which it keeps after its tag has moved on.
     pub(super) digests: BTreeMap<Digest, Digest>,
+    /// See [`Cache::add_user`].
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    users: BTreeSet<PathBuf>,
 }
 
 impl Names {
@@ -66,6 +70,21 @@ impl Names {
 }
 
 impl Cache {
+    /// Remembers a folder whose contents refer to cached images, so that a removal can look there first. Folders
+    /// that no longer exist are forgotten.
+    pub fn add_user(&self, folder: &Path) -> Result<(), Error> {
+        self.update_names(|names| {
+            if names.users.insert(folder.to_owned()) {
+                names.users.retain(|folder| !matches!(folder.try_exists(), Ok(false)));
+            }
+        })
+    }
+
+    /// Returns the folders of [`Self::add_user`].
+    pub fn users(&self) -> Result<BTreeSet<PathBuf>, Error> {
+        Ok(self.names()?.users)
+    }
+
     pub(crate) fn names(&self) -> Result<Names, Error> {
         let file = self.folder.join(FILE);
         let Some(bytes) = if_exists(fs::read(&file)).cannot("read", &file)? else {

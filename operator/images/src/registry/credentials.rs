@@ -15,6 +15,7 @@ use serde::Deserialize;
 use crate::error::if_exists;
 use crate::name::{DOCKER_HUB, Name, canonical_registry};
 use crate::program::{self, Failure};
+use crate::sources::AUTH_VARIABLE;
 use crate::{Progress, Sources};
 
 pub(super) const NONE: &str = "without credentials";
@@ -58,15 +59,18 @@ struct HelperAnswer {
 /// A broken file or helper does not stop the search, because most images need no credentials.
 pub(super) fn find(name: &Name, sources: &Sources, progress: &dyn Progress) -> Found {
     let mut problems = Vec::new();
-    for path in &sources.credential_files {
+    let of_variable =
+        sources.credentials.iter().map(|text| (AUTH_VARIABLE.to_owned(), parse(text.as_bytes())));
+    let of_files = sources.credential_files.iter().map(|path| (path.display().to_string(), read(path)));
+    for (origin, file) in of_variable.chain(of_files) {
         let found = |secret, origin: &str| Found {
             secret: Some(secret),
             description: format!("with the credentials from {origin}"),
         };
         let ignore = |problem: String| {
-            progress.warn(&format!("ignoring the credentials in {}: {problem}", path.display()));
+            progress.warn(&format!("ignoring the credentials in {origin}: {problem}"));
         };
-        let Some(file) = read(path).map_err(ignore).ok().flatten() else { continue };
+        let Some(file) = file.map_err(ignore).ok().flatten() else { continue };
         if let Some(helper) = file.helper(name) {
             match ask(&helper, name, sources) {
                 Ok(Some(secret)) => return found(secret, &helper),
@@ -76,7 +80,7 @@ pub(super) fn find(name: &Name, sources: &Sources, progress: &dyn Progress) -> F
             }
         }
         if let Some(secret) = file.stored(name).map_err(ignore).ok().flatten() {
-            return found(secret, &path.display().to_string());
+            return found(secret, &origin);
         }
     }
     let description =
@@ -86,8 +90,12 @@ pub(super) fn find(name: &Name, sources: &Sources, progress: &dyn Progress) -> F
 
 fn read(path: &Path) -> Result<Option<ConfigFile>, String> {
     let Some(bytes) = if_exists(fs::read(path)).map_err(|error| error.to_string())? else { return Ok(None) };
+    parse(&bytes)
+}
+
+fn parse(bytes: &[u8]) -> Result<Option<ConfigFile>, String> {
     // The parser's own message could quote a password.
-    serde_json::from_slice(&bytes).map_err(|error| format!("line {} is not valid", error.line()))
+    serde_json::from_slice(bytes).map_err(|error| format!("line {} is not valid", error.line()))
 }
 
 impl ConfigFile {
@@ -99,7 +107,8 @@ impl ConfigFile {
 
     fn stored(&self, name: &Name) -> Result<Option<Secret>, String> {
         let path = format!("{}/{}/", name.registry, name.repository);
-        let entries = self.auths.iter().flatten().map(|(key, stored)| (scope(key), stored));
+        let entries = self.auths.iter().flatten().filter(|(key, _)| is_of_registry(key));
+        let entries = entries.map(|(key, stored)| (scope(key), stored));
         let best = entries
             .filter(|(scope, _)| path.starts_with(&format!("{scope}/")))
             .max_by_key(|(scope, _)| scope.len());
@@ -126,6 +135,13 @@ fn scope(key: &str) -> String {
     }
 }
 
+/// Returns whether a key is that of a registry's password. `docker login` also stores the tokens of the user's account,
+/// under URLs such as `https://index.docker.io/v1/refresh-token`, and these must never be sent as a password.
+fn is_of_registry(key: &str) -> bool {
+    let path = key.split_once("://").and_then(|(_, address)| address.split_once('/'));
+    path.is_none_or(|(_, path)| ["", "v1", "v2"].contains(&path.trim_end_matches('/')))
+}
+
 fn password(user: &str, password: &str) -> Secret {
     Secret::Password(format!("{user}:{password}").into_bytes())
 }
@@ -150,7 +166,14 @@ mod tests {
 
     #[test]
     fn a_key_applies_to_its_registry_or_namespace_only() {
-        let keys = ["https://index.docker.io/v1/", "a.test", "a.test/team", "http://b.test:5000"];
+        let keys = [
+            "https://index.docker.io/v1/",
+            "a.test",
+            "a.test/team",
+            "http://b.test:5000",
+            "https://index.docker.io/v1/access-token",
+            "https://index.docker.io/v1/refresh-token",
+        ];
         let auths =
             keys.map(|key| (key.to_owned(), Stored { identitytoken: key.to_owned(), ..Stored::default() }));
         let file = ConfigFile { auths: Some(auths.into()), creds_store: None, cred_helpers: None };

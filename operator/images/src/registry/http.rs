@@ -3,6 +3,7 @@
 use std::cell::OnceCell;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::thread;
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -15,6 +16,10 @@ use crate::{Error, Sources, documents};
 
 const REDIRECTS: usize = 10;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The least pauses before a request is repeated after status 429.
+const RATE_PAUSES: [Duration; 3] =
+    [Duration::from_millis(250), Duration::from_secs(1), Duration::from_secs(3)];
+const LONGEST_RATE_PAUSE: Duration = Duration::from_secs(10);
 
 pub(super) struct Request<'a> {
     pub(super) method: Method,
@@ -51,9 +56,24 @@ impl<'a> Client<'a> {
         self.is_local
     }
 
+    /// Repeats a request that a registry has refused for its rate. Some limit the requests of each second, while a quota
+    /// that lasts for hours is announced with a long `Retry-After`.
+    pub(super) fn send(&self, request: &Request<'_>) -> Result<Reply, Error> {
+        for pause in RATE_PAUSES {
+            let reply = self.send_once(request)?;
+            let asked = reply.header("retry-after").and_then(|seconds| seconds.parse().ok());
+            let pause = pause.max(Duration::from_secs(asked.unwrap_or(0)));
+            if reply.status() != 429 || pause > LONGEST_RATE_PAUSE {
+                return Ok(reply);
+            }
+            thread::sleep(pause);
+        }
+        self.send_once(request)
+    }
+
     /// Follows redirects, except for a form, which holds credentials. Once a redirect has led to another
     /// scheme, host or port, the authorization is no longer sent.
-    pub(super) fn send(&self, request: &Request<'_>) -> Result<Reply, Error> {
+    fn send_once(&self, request: &Request<'_>) -> Result<Reply, Error> {
         let first = parse(&request.url)?;
         let (mut uri, mut is_from_elsewhere) = (first.clone(), false);
         for _ in 0..=REDIRECTS {

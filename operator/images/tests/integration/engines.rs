@@ -57,14 +57,16 @@ fn an_engines_loose_match_is_not_accepted() {
 }
 
 #[test]
-fn an_engine_takes_precedence_over_a_loaded_image_with_a_warning() {
+fn a_tag_on_which_an_engine_and_an_archive_disagree_is_refused() {
     let (mut lab, built) = (Lab::new(), version("1"));
     add_engine(&mut lab, &built, &json!({"Id": built.id(), "RepoTags": ["chain:latest"]}));
-    for (loaded, is_shadowed) in [("1", false), ("2", true)] {
-        lab.load(&version(loaded).saved(&["chain"]), None).unwrap();
-        assert_eq!(lab.resolve("chain").unwrap().image.id, built.id());
-        assert_eq!(lab.warnings().contains("docker rmi chain"), is_shadowed);
-    }
+    lab.load(&built.saved(&["chain"]), None).unwrap();
+    assert_eq!(lab.resolve("chain").unwrap().image.id, built.id());
+    lab.load(&version("2").saved(&["chain"]), None).unwrap();
+    let why = lab.resolve("chain").unwrap_err().reason().to_string();
+    assert!(why.contains("docker rmi chain") && why.contains(&version("2").id()), "{why}");
+    lab.cache.remove(&version("2").id()).unwrap();
+    assert_eq!(lab.resolve("chain").unwrap().image.id, built.id());
 }
 
 #[test]
@@ -76,21 +78,35 @@ fn a_loaded_image_takes_precedence_over_the_registry() {
 }
 
 #[test]
-fn unusable_engines_are_skipped_and_named_in_the_error() {
+fn engines_that_are_missing_or_lack_the_image_are_skipped_and_named_in_the_error() {
     let (mut lab, built) = (Lab::new(), version("1"));
+    let podman = script(&lab, "other", "echo 'Error: chain: image not known' >&2; exit 125");
     lab.sources.engines = vec![
         Engine { program: lab.path("missing"), ..Engine::podman() },
-        script(&lab, "down", "echo 'no daemon' >&2; exit 1"),
-        Engine { timeout: Duration::from_millis(50), ..script(&lab, "hung", "exec sleep 600") },
+        script(&lab, "empty", "echo 'Error response from daemon: No such image: chain' >&2; exit 1"),
+        Engine { source: Source::Podman, ..podman },
     ];
     assert_eq!(
         lab.resolve("chain").unwrap_err().to_string(),
-        "cannot get the image chain (podman is not installed; docker said \"no daemon\"; docker did not answer \
-         within 50ms)"
+        "cannot get the image chain (podman is not installed; docker does not have it; podman does not have it)"
     );
-    assert!(lab.warnings().contains("did not answer"));
     add_engine(&mut lab, &built, &json!({"Id": built.id(), "RepoTags": ["localhost/chain:latest"]}));
     assert_eq!(lab.resolve("chain").unwrap().digest, built.id());
+}
+
+#[test]
+fn an_engine_without_an_answer_is_skipped_only_for_a_name_with_a_digest() {
+    for (body, timeout, words) in [
+        ("echo 'permission denied' >&2; exit 1", Duration::from_mins(1), "said \"permission denied\""),
+        ("exec sleep 600", Duration::from_millis(50), "did not answer"),
+    ] {
+        let (mut lab, built) = (Lab::new(), version("1"));
+        lab.sources.engines = vec![Engine { timeout, ..script(&lab, "broken", body) }];
+        add_engine(&mut lab, &built, &json!({"Id": built.id(), "RepoTags": ["chain:latest"]}));
+        let why = lab.resolve("chain").unwrap_err().reason().to_string();
+        assert!(why.starts_with("docker may have an image of that name") && why.contains(words), "{why}");
+        assert_eq!(lab.resolve(&format!("chain@{}", built.id())).unwrap().image.id, built.id());
+    }
 }
 
 #[test]

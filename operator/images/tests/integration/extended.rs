@@ -160,7 +160,8 @@ fn an_open_registry_serves_each_format_and_may_go_away() {
         );
         assert_fails!(lab.resolve(&format!("{name}:missing")), Error::NotFound(_));
         drop(registry);
-        assert_eq!(lab.resolve(&name).unwrap().source, Source::Cache);
+        assert_fails!(lab.resolve(&name), Error::Unreachable { .. });
+        assert_eq!(lab.resolve(&format!("{name}@{}", resolved.digest)).unwrap().source, Source::Cache);
     }
 }
 

@@ -148,12 +148,36 @@ fn a_broken_download_is_resumed_with_or_without_ranges() {
 }
 
 #[test]
-fn an_earlier_pull_is_used_only_if_the_registry_is_unavailable() {
+fn a_pull_goes_on_after_a_short_limit_on_the_rate() {
+    let requests = AtomicUsize::new(0);
+    let server = Store::of(&version("1")).serve_with(move |_, response| {
+        if requests.fetch_add(1, Ordering::Relaxed).is_multiple_of(3) { respond(429, "") } else { response }
+    });
+    Lab::with_registries().resolve(&server.name()).unwrap();
+}
+
+#[test]
+fn the_credentials_of_a_ci_job_come_before_those_of_files() {
+    let mut lab = Lab::with_registries();
+    let server = Store::of(&version("1")).serve_with(|request, response| {
+        if request.header("authorization") == format!("Basic {LOGIN}") {
+            return response;
+        }
+        respond(401, "").with("www-authenticate", r#"Basic realm="ours""#)
+    });
+    log_in(&lab, &server.address, &json!({"username": "user", "password": "wrong"}));
+    assert_fails!(lab.resolve(&server.name()), Error::Denied { .. });
+    lab.sources.credentials = Some(json!({"auths": {&server.address: {"auth": LOGIN}}}).to_string());
+    lab.resolve(&server.name()).unwrap();
+}
+
+#[test]
+fn an_earlier_pull_is_used_only_by_its_digest_if_the_registry_is_unavailable() {
     let (lab, status) = (Lab::with_registries(), Arc::new(AtomicU16::new(429)));
     let current = status.clone();
     let server = Store::of(&version("1")).serve_with(move |_, mut response| {
         response.status = current.load(Ordering::Relaxed);
-        response
+        response.with("retry-after", "3600")
     });
     let resolve = |code| {
         status.store(code, Ordering::Relaxed);
@@ -162,9 +186,10 @@ fn an_earlier_pull_is_used_only_if_the_registry_is_unavailable() {
     assert_fails!(resolve(429), Error::RateLimited(_));
     let pulled = resolve(200).unwrap();
     for code in [429, 503] {
-        let resolved = resolve(code).unwrap();
+        let exact = format!("{}@{}", server.name(), pulled.digest);
+        assert!(resolve(code).unwrap_err().to_string().contains(&exact));
+        let resolved = lab.resolve(&exact).unwrap();
         assert_eq!((&resolved.digest, resolved.source), (&pulled.digest, Source::Cache));
-        assert!(lab.warnings().contains("earlier pull"));
     }
     assert_fails!(resolve(401), Error::Denied { .. });
     assert_fails!(resolve(404), Error::NotFound(_));

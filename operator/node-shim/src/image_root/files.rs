@@ -23,24 +23,27 @@ pub(super) fn open_sources(files: &[(PathBuf, PathBuf)]) -> io::Result<Vec<File>
     files.iter().map(|(_, path)| open(path).map_err(cannot(format!("read {}", path.display())))).collect()
 }
 
-/// Copies the files into the overlay at `root`, and sets the user's home.
+/// Copies the files into the overlay at `root`, and sets the user's home. Returns the paths of the copies, without
+/// links.
 ///
 /// Nothing else may be mounted there yet. After the `chroot`, no link of the image can then lead out of the overlay,
 /// not even through `/proc`.
-pub(super) fn add(root: &Path, layout: &Layout, sources: &[File]) -> io::Result<()> {
+pub(super) fn add(root: &Path, layout: &Layout, sources: &[File]) -> io::Result<Vec<PathBuf>> {
     on_thread(|| {
         chroot(root).and_then(|()| env::set_current_dir("/")).map_err(cannot("enter the image"))?;
+        let mut copies = Vec::new();
         for ((path, name), source) in layout.files.iter().zip(sources) {
-            replace(path, source, source.metadata()?.mode(), &layout.folder).map_err(cannot(format!(
+            let copy = replace(path, source, source.metadata()?.mode(), &layout.folder);
+            copies.push(copy.map_err(cannot(format!(
                 "copy {} to {} in the image",
                 name.display(),
                 path.display()
-            )))?;
+            )))?);
         }
         if layout.has_own_home {
             set_home(layout).map_err(cannot(format!("give the node its own {}", home::USERS)))?;
         }
-        Ok(())
+        Ok(copies)
     })
 }
 
@@ -55,8 +58,8 @@ fn set_home(layout: &Layout) -> io::Result<()> {
 }
 
 /// Replaces the last component of the path. If that is a link, as most programs of BusyBox are, its target stays
-/// as it is.
-fn replace(path: &Path, mut contents: impl Read, mode: u32, folder: &Path) -> io::Result<()> {
+/// as it is. Returns the path without links.
+fn replace(path: &Path, mut contents: impl Read, mode: u32, folder: &Path) -> io::Result<PathBuf> {
     let (parent, name) = (path.parent().zip(path.file_name()).filter(|_| path.is_absolute()))
         .ok_or_else(|| io::Error::other("that is not the absolute path of a file"))?;
     create_folders(parent)?;
@@ -69,7 +72,7 @@ fn replace(path: &Path, mut contents: impl Read, mode: u32, folder: &Path) -> io
         removed => removed?,
     }
     io::copy(&mut contents, &mut File::create_new(&path)?)?;
-    set_mode(&path, mode & 0o777)
+    set_mode(&path, mode & 0o777).map(|()| path)
 }
 
 /// Works like [`fs::create_dir_all`], and also creates the missing targets of links. The kernel reports a cycle.

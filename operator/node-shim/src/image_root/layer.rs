@@ -15,16 +15,20 @@ use nix::{
     unistd::gethostname,
 };
 
-use super::{Layout, below, cannot, mounts};
+use super::{
+    Layout, below, cannot,
+    in_memory::{self, InMemory},
+    mounts, path_of,
+};
 use crate::launch::remove;
 
 pub(super) const UPPER: &str = "upper";
+pub(super) const HOSTS: &str = "/etc/hosts";
 /// The marker of a `volatile` mount, which the kernel creates without any permission.
 const DIRTY_MARKER: &str = "work/work/incompat/volatile/dirty";
 
-/// Replaces `layer` with an empty folder, and returns its canonical path.
+/// Creates the folder of a layer unless it exists, and returns its canonical path.
 pub(super) fn create(layer: &Path) -> io::Result<PathBuf> {
-    remove_layers(layer)?;
     // The layer has a `/tmp` that anyone may write to, and the container may create setuid programs.
     fs::create_dir_all(layer)
         .and_then(|()| set_mode(layer, 0o700))
@@ -42,8 +46,10 @@ pub(super) fn create_shared_tmp(shared: &Path) -> io::Result<PathBuf> {
         .map_err(cannot(format!("create {}", tmp.display())))
 }
 
-/// Mounts the image with its layer, and returns the mount point. This changes the thread's current folder.
-pub(super) fn mount_over_image(layout: &Layout) -> io::Result<PathBuf> {
+/// Mounts the image with its layer, and returns the mount point. If the layer is in memory, the second result can
+/// save it. `on_disk` is the layer's folder, which a tmpfs then hides. This changes the thread's current folder.
+pub(super) fn mount_over_image(layout: &Layout, on_disk: &File) -> io::Result<(PathBuf, Option<InMemory>)> {
+    let on_disk = path_of(on_disk);
     // The options cannot hold a path with `:` or `,`, so they name a descriptor and two relative paths.
     let image = File::open(&layout.image).map_err(cannot(format!("open {}", layout.image.display())))?;
     // Without `volatile`, the end of the container would sync the host's whole file system.
@@ -62,10 +68,18 @@ pub(super) fn mount_over_image(layout: &Layout) -> io::Result<PathBuf> {
         // Some file systems cannot be an upper layer, such as NFS, or the overlayfs of a Docker container.
         mount(Some("layer"), &layout.layer, Some("tmpfs"), MsFlags::empty(), Some("mode=700"))
             .map_err(cannot("mount a tmpfs for the container's layer"))?;
+        in_memory::copy_tree(&on_disk.join(UPPER), &layout.layer.join(UPPER))
+            .map_err(cannot("copy the container's layer into memory"))?;
         prepare()?;
         mount_overlay().map_err(explain)?;
     }
-    Ok(layout.layer.join("root"))
+    let root = layout.layer.join("root");
+    in_memory::delete_again(&on_disk, &root)?;
+    if is_mounted {
+        return in_memory::forget_deleted(&on_disk).map(|()| (root, None));
+    }
+    let in_memory = InMemory::new(layout, &root)?;
+    Ok((root, Some(in_memory)))
 }
 
 /// In a user namespace, overlayfs mounts without `userxattr` too, but then cannot replace a folder of the image.
@@ -92,18 +106,32 @@ fn explain(errno: Errno) -> io::Error {
 /// its place, which the host would follow out of the image.
 fn lay_out(layout: &Layout) -> io::Result<()> {
     env::set_current_dir(&layout.layer)?;
-    [UPPER, "work", "root"].into_iter().try_for_each(fs::create_dir)?;
+    // The kernel refuses the work folder of an earlier `volatile` mount.
+    remove_layers(Path::new("work"))?;
+    [UPPER, "work", "root"].into_iter().try_for_each(fs::create_dir_all)?;
     let upper = Path::new(UPPER);
     for folder in mounts::points(&layout.folder).into_iter().chain(["/etc", "/tmp"].map(Path::new)) {
-        fs::create_dir_all(below(upper, folder))?;
+        let folder = below(upper, folder);
+        let parts: Vec<&Path> = folder.ancestors().take_while(|part| *part != upper).collect();
+        for part in parts.into_iter().rev() {
+            // An earlier container may have left a link there, or the mark of a deleted folder.
+            if !part.symlink_metadata().is_ok_and(|found| found.is_dir()) {
+                remove(part)?;
+                fs::create_dir(part)?;
+            }
+        }
     }
     set_mode(&upper.join("tmp"), 0o1777)?;
     let address = layout.address.unwrap_or(Ipv4Addr::LOCALHOST.into());
     let name = gethostname()?;
     let hosts = format!("127.0.0.1 localhost\n::1 localhost ip6-localhost\n{address} {}\n", name.display());
-    fs::write(upper.join("etc/hosts"), hosts)?;
+    let replace = |path: &str, text: &str| {
+        let file = below(upper, Path::new(path));
+        remove(&file).and_then(|()| fs::write(&file, text))
+    };
+    replace(HOSTS, &hosts)?;
     // A node's network has no name server.
-    fs::write(upper.join("etc/resolv.conf"), "")
+    replace("/etc/resolv.conf", "")
 }
 
 fn unlock_work_folder() -> io::Result<()> {

@@ -4,13 +4,13 @@ use std::{
     collections::BTreeSet,
     fs::{self, File},
     io::{self, ErrorKind},
-    os::fd::AsRawFd as _,
-    path::PathBuf,
+    path::{Path, PathBuf},
 };
 
 use netsplit_interposer::outside_paths::may_hold_data;
 
-use super::below;
+use super::{below, layer::HOSTS, path_of};
+use crate::home::USERS;
 
 #[derive(Debug)]
 pub(super) struct Written {
@@ -21,24 +21,28 @@ pub(super) struct Written {
 }
 
 impl Written {
-    /// Call this before any process has run in the container.
-    pub fn begin(upper: File) -> io::Result<Self> {
-        Ok(Self { given: files_in(&upper)?, upper })
+    /// `copies` are the paths of the host's files in the container.
+    pub fn new(upper: File, copies: Vec<PathBuf>) -> Self {
+        Self { upper, given: copies.into_iter().chain([HOSTS, USERS].map(PathBuf::from)).collect() }
+    }
+
+    /// Returns a path that leads to the upper folder.
+    pub fn upper(&self) -> PathBuf {
+        path_of(&self.upper)
     }
 
     /// Returns a file that may hold data, by the same rule as for a power loss.
     pub fn data(&self) -> io::Result<Option<PathBuf>> {
-        Ok(files_in(&self.upper)?.difference(&self.given).find(|path| may_hold_data(path)).cloned())
+        Ok(files_in(&self.upper())?.difference(&self.given).find(|path| may_hold_data(path)).cloned())
     }
 }
 
 /// Returns the regular files that are not empty, by their paths in the container. It follows no link.
-fn files_in(upper: &File) -> io::Result<BTreeSet<PathBuf>> {
-    let root = PathBuf::from(format!("/proc/self/fd/{}", upper.as_raw_fd()));
+pub(super) fn files_in(upper: &Path) -> io::Result<BTreeSet<PathBuf>> {
     let mut files = BTreeSet::new();
     let mut pending = vec![PathBuf::from("/")];
     while let Some(folder) = pending.pop() {
-        let Some(entries) = unless_removed(fs::read_dir(below(&root, &folder)))? else { continue };
+        let Some(entries) = unless_removed(fs::read_dir(below(upper, &folder)))? else { continue };
         for entry in entries {
             let entry = entry?;
             let path = folder.join(entry.file_name());

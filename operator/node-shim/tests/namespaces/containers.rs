@@ -178,6 +178,48 @@ fn a_file_that_would_not_be_seen_is_refused() {
     });
 }
 
+/// Changes the layer in every way, and checks that the next two containers have the changes.
+fn assert_resumes(lab: &Lab, layout: &Layout) {
+    lab.install(&["/bin/rm", "/bin/mkdir", "/bin/ln"]);
+    lab.put("srv/old/file", 0o644, "old\n");
+    lab.put("gone", 0o644, "old\n");
+    lab.put("build", 0o644, "released\n");
+    let [build, of_host] = ["build", "of-host"].map(|name| lab.scratch.join(name));
+    write(&build, 0o644, "local\n");
+    write(&of_host, 0o644, "untouched");
+    let mut root = Root::mount(&Layout { files: vec![("/build".into(), build)], ..layout.clone() }).unwrap();
+    let script = "rm -r /srv/old /gone; mkdir /srv/old; echo block >/srv/old/new; ln -s /srv/old/new /link";
+    lab.sh(&root, &format!("{script}; ln -sf {} /etc/hosts", of_host.display()));
+    for _ in 0..2 {
+        root.save_layer().unwrap();
+        drop(root);
+        root = Root::resume(layout).unwrap();
+        let seen = lab.sh(&root, "test ! -e /gone; echo /srv/old/*; cat /link /build");
+        assert_eq!(seen, "/srv/old/new\nblock\nreleased\n");
+        assert_eq!(root.data_in_layer().unwrap(), Some("/srv/old/new".into()));
+    }
+    assert_eq!(fs::read_to_string(of_host).unwrap(), "untouched");
+}
+
+#[test]
+fn a_later_container_resumes_with_the_layer_but_without_the_files_of_the_host() {
+    as_root_and_as_user(|lab| assert_resumes(lab, &lab.layout("node")));
+}
+
+#[test]
+fn a_layer_moves_to_another_image_unless_it_hides_a_program() {
+    as_root_and_as_user(|lab| {
+        lab.put("opt/node", 0o755, "released\n");
+        let other = Layout { image: lab.scratch.join("other"), ..lab.layout("node") };
+        run(Command::new("cp").arg("-r").args([&lab.image, &other.image]));
+        lab.sh(&lab.mount("node"), "echo block >/blocks");
+        assert_eq!(lab.sh(&Root::resume(&other).unwrap(), "cat /blocks; echo own >/opt/node"), "block\n");
+        let refused = Root::resume(&lab.layout("node")).unwrap_err().to_string();
+        assert!(refused.starts_with("the node has changed /opt/node"), "{refused}");
+        assert_eq!(lab.sh(&Root::resume(&other).unwrap(), "cat /blocks /opt/node"), "block\nown\n");
+    });
+}
+
 #[test]
 fn the_layer_is_kept_in_memory_if_its_folder_is_on_an_overlayfs() {
     as_root_and_as_user(|lab| {
@@ -196,6 +238,7 @@ fn the_layer_is_kept_in_memory_if_its_folder_is_on_an_overlayfs() {
         lab.sh(&root, "echo kept >/file");
         assert_eq!(lab.sh(&root, "cat /file"), "kept\n");
         assert!(!Path::new("memory/job/layer/upper/file").exists());
+        assert_resumes(lab, &Layout { layer: "memory/job/saved".into(), ..lab.layout("node") });
     });
 }
 

@@ -25,8 +25,7 @@ fn the_commands_of_the_ci_guide_take_a_new_image_to_a_verdict_and_a_search() {
     let image = steps("docker build --tag ")[0].strip_suffix(" .").unwrap();
     let [run, explore] = steps("netsplit ")[..] else { panic!("{workflow}") };
 
-    // The lab's default is `never`, so the commands themselves have to ask for images.
-    let (place, builder) = (Here::of(Lab::new()), Builder::new());
+    let (place, builder) = (Here::of(Lab::new().with_images()), Builder::new());
     let lab = place.lab();
     builder.build(image, &[(Path::new(PERL), "usr/bin/node-perl".to_owned())], "USER 1000");
     builder.share_with(lab);

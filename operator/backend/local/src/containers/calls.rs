@@ -4,15 +4,12 @@ use std::process::Output;
 
 use netsplit_backend::{BackendError, Upgrade};
 
-use super::{Container, LAYERS, setup::SetupCommand};
+use super::{Container, LAYERS, SETUP_LAYERS, setup::SetupCommand};
 use crate::{
     LocalBackend,
     client::unexpected,
     wire::{Request, Response},
 };
-
-/// The folder below [`LAYERS`] for the containers of the ceremony.
-const SETUP_LAYERS: &str = ".setup";
 
 impl LocalBackend {
     /// Runs a command of the ceremony in its image, in a network without any links. Only the end of a long output

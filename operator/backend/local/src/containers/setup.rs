@@ -65,8 +65,9 @@ impl Ceremony {
             self.mounts += 1;
             let layer = layers.join(self.mounts.to_string());
             let shared = Some(layers.join(format!("shared-{}", self.ended)));
-            let mounted =
-                container.mount_in_background(Site { layer, folder: root, shared, address: None }).await?;
+            let mounted = container
+                .mount_in_background(Site { layer, folder: root, shared, ..Site::default() })
+                .await?;
             self.roots.push((container, mounted));
         }
         let network =
@@ -92,7 +93,7 @@ impl Ceremony {
         })
     }
 
-    /// Unmounts the containers. Their layers are removed with those of the nodes.
+    /// Unmounts the containers. Their layers are removed when the testnet stops.
     pub(crate) fn end(&mut self) {
         self.roots.clear();
         self.ended += 1;

@@ -30,6 +30,12 @@ impl Node {
         self.mounted.lock().await.check_replacement(self.name(), process, new)
     }
 
+    /// See [`Mounted::save_layers`].
+    pub(super) async fn save_layers(&self) -> Result<(), String> {
+        let saved = self.mounted.lock().await.save_layers();
+        saved.map_err(|error| format!("cannot save the layer of {}: {error}", self.name()))
+    }
+
     /// Makes a sidecar start in this container from now on.
     pub(crate) async fn replace_container(
         &self,

@@ -62,6 +62,12 @@ impl Nodes {
         self.iter().map(|node| node.status()).collect()
     }
 
+    /// Saves the layers of all nodes, which must have ended. A failure for one node does not affect the others.
+    pub(crate) async fn save_layers(&self) -> Result<(), Failure> {
+        let saves = self.iter().chain(self.spare.values()).map(|node| node.save_layers());
+        futures::future::join_all(saves).await.into_iter().collect::<Result<(), _>>().map_err(Failure::Failed)
+    }
+
     /// Shuts all nodes down concurrently. A node that is still running after `limit` is killed, even if its
     /// grace period is not over.
     pub(crate) async fn end_all(&self, grace: Duration, limit: Option<Duration>) -> Result<(), Failure> {
