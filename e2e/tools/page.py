@@ -48,6 +48,18 @@ def cuts_stop_finality_until_they_are_healed(page):
     assert int(page.locator("#height").inner_text()) > int(height)
 
 
+def a_split_cuts_each_link_between_its_sides(page):
+    click(page, "Split off", 0, 1)
+    done(page, "split validator-0,validator-1 validator-2,validator-3")
+    for pair, state in [((0, 2), "cut"), ((0, 3), "cut"), ((1, 2), "cut"), ((1, 3), "cut"), ((0, 1), "open"), ((2, 3), "open")]:
+        for number in pair:
+            node(page, number).click()
+        expect(page.locator("#selection")).to_contain_text(f": {state}")
+        page.keyboard.press("Escape")
+    click(page, "Heal all")
+    done(page, "heal")
+
+
 def the_keyboard_alone_pauses_a_node(page):
     page.reload()
     expect(node(page, 0)).to_be_visible()
@@ -65,6 +77,7 @@ def a_phone_kills_and_restarts(page):
     expect(node(page, 2, "down")).to_be_visible()
     click(page, "Restart", 2)
     expect(page.locator("#result")).to_contain_text("heal it first")
+    expect(page.locator("#command")).to_be_hidden()
     page.keyboard.press("Escape")
     click(page, "Restart", 3)
     expect(page.locator("#events")).to_contain_text("restarted: validator-3")
@@ -91,6 +104,7 @@ with chromium() as browser:
     try:
         a_change_needs_the_token(tab)
         cuts_stop_finality_until_they_are_healed(tab)
+        a_split_cuts_each_link_between_its_sides(tab)
         the_keyboard_alone_pauses_a_node(tab)
         a_phone_kills_and_restarts(tab)
         a_link_is_slowed(tab)

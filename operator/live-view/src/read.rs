@@ -10,7 +10,7 @@ use netsplit_plan::{Effect, PlannedFault, PlannedNode, TestnetPlan};
 
 use crate::branches;
 use crate::snapshot::{
-    Block, Branch, Chain, Experiment, Fault, Health, Links, Node, NodeState, Place, Quality, Span,
+    Block, Branch, Chain, Experiment, Fault, Health, LinkSet, Links, Node, NodeState, Place, Quality, Span,
 };
 
 const BLOCKS_SHOWN: usize = 12;
@@ -144,13 +144,14 @@ pub(crate) fn active_faults(session: &Session) -> Vec<faults::Fault> {
 
 pub(crate) fn fault(session: &Session, fault: &faults::Fault) -> Fault {
     let by_index = session.faults.book().cuts([fault.effect.kind().link_sets()].into_iter());
+    let link_sets = by_index.into_iter().flat_map(|links| links.link_sets);
     Fault {
         id: fault.id.clone(),
         kind: fault.effect.label().to_owned(),
         affects_disk_or_clock: fault.effect.affects_disk_or_clock(),
         title: title(&fault.effect),
         state: fault.state().to_owned(),
-        link_sets: by_index.into_iter().flat_map(|links| links.link_sets).collect(),
+        link_sets: link_sets.map(|set| LinkSet { from: set.from, to: set.to }).collect(),
         quality: fault.quality().map(quality),
     }
 }

@@ -7,7 +7,7 @@
 
 use netsplit_engine::links::OffLink;
 use netsplit_plan::{
-    LinkSet, NodeIndex,
+    NodeIndex,
     experiment::{Phase, Verdict},
 };
 use serde::{Deserialize, Serialize};
@@ -182,6 +182,14 @@ pub struct Fault {
     pub state: String,
     pub link_sets: Vec<LinkSet>,
     pub quality: Option<Quality>,
+}
+
+/// The links from each node of one list to each node of another. The judge's own type is stored in a compact form,
+/// which the page does not read.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LinkSet {
+    pub from: Vec<NodeIndex>,
+    pub to: Vec<NodeIndex>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

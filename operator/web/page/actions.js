@@ -63,11 +63,19 @@ function request(action, { layout }, selected) {
   return { action, ...fields[action] };
 }
 
+function showRecipe(recipe) {
+  for (const part of ["command", "yaml"]) {
+    setText($(part), recipe[part] ?? "");
+    $(part).parentElement.hidden = !recipe[part];
+  }
+}
+
 /** Performs an action, and returns whether it succeeded. */
 export async function act(address, action, testnet, selected) {
   if (isBusy || !token()) return false;
   isBusy = true;
   report("Waiting for the proof…", "plain");
+  showRecipe({});
   try {
     const answer = await fetch(`${address}/actions`, {
       method: "POST",
@@ -75,11 +83,7 @@ export async function act(address, action, testnet, selected) {
       body: JSON.stringify(request(action, testnet, selected)),
     }).finally(() => (isBusy = false));
     if (!answer.ok) throw new Error(await answer.text());
-    const recipe = await answer.json();
-    for (const part of ["command", "yaml"]) {
-      setText($(part), recipe[part] ?? "");
-      $(part).parentElement.hidden = !recipe[part];
-    }
+    showRecipe(await answer.json());
     report(DONE[action] ?? "The fault is proven. To repeat it:", "good");
     return true;
   } catch (error) {
