@@ -2,10 +2,7 @@
 
 use std::{
     env, fs,
-    os::unix::{
-        fs::{PermissionsExt as _, symlink},
-        process::CommandExt as _,
-    },
+    os::unix::{fs::PermissionsExt as _, process::CommandExt as _},
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     sync::{
@@ -103,8 +100,8 @@ impl Lab {
         lab
     }
 
-    /// Lets commands on this machine use images. By default they use none, so that a missing program never
-    /// leads to a pull. A scenario that calls this names only images that it has made itself.
+    /// Lets commands on this machine use images. By default they use none, so that the `image` of a Chain
+    /// never leads to a pull. A scenario that calls this names only images that it has made itself.
     #[must_use]
     pub fn with_images(mut self) -> Self {
         self.set("NETSPLIT_IMAGES", Path::new("auto"));
@@ -190,7 +187,9 @@ impl Lab {
             fs::create_dir(root.path().join(dir)).expect("the lab's directory is writable");
         }
         for engine in ["docker", "podman"] {
-            symlink("/bin/false", root.path().join(ENGINES).join(engine))
+            let path = root.path().join(ENGINES).join(engine);
+            fs::write(&path, "#!/bin/sh\necho 'No such image' >&2\nexit 1\n")
+                .and_then(|()| fs::set_permissions(&path, fs::Permissions::from_mode(0o755)))
                 .expect("the lab's directory is writable");
         }
         Self {
@@ -280,7 +279,7 @@ impl Lab {
         path.push(rest);
         let config = self.docker_config();
         command.env("PATH", path).env("NETSPLIT_IMAGE_CACHE", self.image_cache());
-        command.env("REGISTRY_AUTH_FILE", config.join("auth.json"));
+        command.env("REGISTRY_AUTH_FILE", config.join("auth.json")).env_remove("DOCKER_AUTH_CONFIG");
         command.env("DOCKER_CONFIG", &config).env("XDG_CONFIG_HOME", &config);
     }
 
@@ -419,11 +418,17 @@ impl Lab {
     /// Asserts that no process is running, and that no testnet has left a file.
     pub fn assert_nothing_left(&self) {
         assert!(self.processes().is_empty(), "left running: {:#?}", self.processes());
-        let left: Vec<_> = fs::read_dir(self.state())
+        let left = self.files_of_testnets();
+        assert!(left.is_empty(), "left on disk: {left:?}");
+    }
+
+    /// Returns the entries of the state directory, except for the reports of runs that did not pass.
+    pub fn files_of_testnets(&self) -> Vec<PathBuf> {
+        fs::read_dir(self.state())
             .expect("the lab's directory is readable")
             .map(|entry| entry.expect("the lab's directory is readable").path())
-            .collect();
-        assert!(left.is_empty(), "left on disk: {left:?}");
+            .filter(|path| !path.ends_with("_reports"))
+            .collect()
     }
 
     /// Returns the supervisors' logs, which are printed after a failure.

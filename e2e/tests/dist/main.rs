@@ -169,6 +169,7 @@ fn the_action_starts_each_search_anew_after_the_experiments() {
             1,
             "| `0.yaml` | Passed | 1-0 |\n| `explore 1.yaml --for 10m` | Failed | 2-explore-1 |\n",
         ),
+        ("0.yaml --set spec.auth=a:b", "", 0, "| `0.yaml --set spec.auth=<secret>` | Passed | 1-0 |\n"),
         ("", "0.yaml", 0, "|---|\n| `explore 0.yaml` | Passed | 1-explore-0 |\n"),
     ] {
         let line = format!(

@@ -71,7 +71,7 @@ fn the_commands_of_the_cosmos_guide_end_as_it_says() {
     lab.assert_nothing_left();
 }
 
-/// The image is made as for the cluster's scenario, and wasmd is not on the `PATH`, so the example uses the image.
+/// The image is made as for the cluster's scenario.
 #[test]
 fn the_cosmos_example_runs_from_its_image_and_survives_a_power_loss() {
     const IMAGE: &str = "registry.example/wasmd:v1";
@@ -90,7 +90,8 @@ spec:
     let paths = names.clone().map(|name| wasmd().with_file_name(name));
     let files: Vec<_> = paths.iter().map(PathBuf::as_path).zip(names).collect();
     lab.load_image(IMAGE, &files, "1025:1025");
-    let example = lab.write("cosmos.yaml", &read("examples/cosmos.yaml"));
+    let example = read("examples/cosmos.yaml").edited("count: 4", &format!("count: 4, image: '{IMAGE}'"));
+    let example = lab.write("cosmos.yaml", &example);
     for (file, losses) in [(example, 0), (lab.write("power.yaml", POWER), 1)] {
         assert_eq!(lab.passes(&file).power_losses.len(), losses);
         let report: Value = lab.report("report.json").parse().unwrap();

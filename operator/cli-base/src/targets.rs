@@ -139,6 +139,11 @@ pub trait Handle {
         Ok(Observe::default())
     }
 
+    /// Returns a sentence for each address that has moved since the testnet was stopped.
+    fn moved_addresses(&self) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+
     async fn page(&self) -> Result<Page>;
 
     /// Returns a connector for a node's API, which listens on `port` inside the testnet.

@@ -11,7 +11,7 @@ use netsplit_backend_local::is_program;
 use netsplit_chain_api::{Connector, Network};
 use netsplit_spec::{Expectation, Experiment, Origin, Problem, Testnet, checks::Script};
 
-use crate::{cli::Place, problem::Usage};
+use crate::{cli::Place, images::choice, problem::Usage};
 
 /// Returns whether the experiment has anything for [`problems`] to check.
 pub fn are_needed(experiment: &Experiment) -> bool {
@@ -67,6 +67,9 @@ pub fn problems(experiment: &Experiment, testnet: &Testnet, place: Place) -> Vec
     let mut problems: Vec<Problem> = experiment.expect.iter().enumerate().filter_map(mistake).collect();
     if let Err(unfit) = netsplit_spec::fits(runs_in(testnet, place), testnet, Some(experiment)) {
         problems.extend(unfit.iter().cloned());
+    }
+    if place == Place::Machine {
+        problems.extend(choice::replaced_upgrades(experiment, testnet));
     }
     problems
 }

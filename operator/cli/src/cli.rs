@@ -56,8 +56,8 @@ pub struct PlaceArgs {
     /// The namespace to use with `--on kubernetes` [default: the one in the kubeconfig]
     #[arg(long, global = true, value_name = "NAME")]
     pub namespace: Option<String>,
-    /// Whether a declared chain on this machine runs in its images. `auto` uses them only if this machine's
-    /// programs cannot run the testnet [default: NETSPLIT_IMAGES, or else auto]
+    /// Whether a declared chain on this machine runs in images. `auto` runs those that its files name
+    /// [default: NETSPLIT_IMAGES, or else auto]
     #[arg(long, global = true, value_name = "WHEN")]
     pub images: Option<ImageMode>,
 }
@@ -113,6 +113,8 @@ pub enum Command {
     #[command(after_help = "Example:\n  netsplit stop quickstart")]
     Stop(StopArgs),
     /// Resume a stopped testnet with the same chain, keys, addresses and ports
+    ///
+    /// If another program has taken one of the ports, netsplit uses a free port instead, and prints both.
     #[command(after_help = "Example:\n  netsplit start quickstart")]
     Start(StartArgs),
     /// List the running and stopped testnets

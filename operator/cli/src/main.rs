@@ -33,6 +33,7 @@ mod documents;
 mod examples;
 mod folders;
 mod images;
+mod kept_reports;
 mod local;
 mod overrides;
 mod preflight;

@@ -44,14 +44,6 @@ fn programs(testnet: &Testnet) -> Result<()> {
     if testnet.in_images {
         return Ok(());
     }
-    host_programs(testnet).map_err(|error| match crate::images::choice::hint_for_host(testnet) {
-        Some(hint) => anyhow::anyhow!("{error:#}\nhint: {hint}"),
-        None => error,
-    })
-}
-
-/// Checks that the testnet can run with the programs of this machine.
-pub fn host_programs(testnet: &Testnet) -> Result<()> {
     let config = LocalConfig::new(".".into()).context("cannot find netsplit's own executable")?;
     netsplit_spec::fits(Place::OneMachine, testnet, None)?;
     let wanted = crate::chains::programs(testnet)?;

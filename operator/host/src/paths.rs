@@ -15,6 +15,8 @@ use crate::{Usage, shell::quoted};
 /// The maximum length of a Unix socket's path, including its terminating zero (see unix(7)).
 const SOCKET_PATH_MAX: usize = 108;
 const LAYERS: &str = "layers";
+/// The name of the folder of [`make_reports`], which is not a valid name for a testnet.
+const REPORTS: &str = "_reports";
 
 /// The directory of one testnet.
 #[derive(Clone, Debug)]
@@ -204,6 +206,13 @@ pub fn make_root() -> Result<PathBuf> {
     Ok(root)
 }
 
+/// Works like [`make_root`] for the directory with the reports of runs that did not pass.
+pub fn make_reports() -> Result<PathBuf> {
+    let reports = state_root()?.join(REPORTS);
+    create_with_parent_owner(&reports).map_err(|error| not_ours(&reports, error))?;
+    Ok(reports)
+}
+
 fn create_with_parent_owner(directory: &Path) -> io::Result<()> {
     let missing: Vec<&Path> = directory.ancestors().take_while(|one| !one.exists()).collect();
     for one in missing.into_iter().rev() {
@@ -281,16 +290,20 @@ fn first_other_owner(path: &Path, user: u32, layers: &Path) -> io::Result<Option
 
 /// Returns the directories of all testnets, whether running or not, sorted by name.
 pub fn all() -> Result<Vec<TestnetDir>> {
-    let root = state_root()?;
-    let entries = match std::fs::read_dir(&root) {
+    all_in(&state_root()?)
+}
+
+/// Works like [`all`] for any state directory.
+pub fn all_in(root: &Path) -> Result<Vec<TestnetDir>> {
+    let entries = match std::fs::read_dir(root) {
         Ok(entries) => entries,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(error) => return Err(not_ours(&root, error)),
+        Err(error) => return Err(not_ours(root, error)),
     };
     let mut found = Vec::new();
     for entry in entries {
         let entry = entry.with_context(|| format!("cannot list {}", root.display()))?;
-        if entry.path().is_dir() {
+        if entry.path().is_dir() && entry.file_name() != REPORTS {
             found.push(TestnetDir::at(&entry.path())?);
         }
     }
@@ -299,7 +312,8 @@ pub fn all() -> Result<Vec<TestnetDir>> {
     Ok(found)
 }
 
-fn state_root() -> Result<PathBuf> {
+/// Returns the directory that contains all testnets. It may not exist.
+pub fn state_root() -> Result<PathBuf> {
     let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     if let Some(dir) = set("NETSPLIT_STATE_DIR") {
         return std::path::absolute(&dir)
@@ -326,6 +340,13 @@ mod tests {
         create_with_parent_owner(&root).unwrap();
         let made = root.metadata().unwrap();
         assert_eq!((made.mode() & 0o777, made.uid()), (0o700, around.path().metadata().unwrap().uid()));
+    }
+
+    #[test]
+    fn the_folder_of_reports_is_no_testnet() {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::create_dir(root.path().join(REPORTS)).unwrap();
+        assert!(all_in(root.path()).unwrap().is_empty());
     }
 
     #[test]

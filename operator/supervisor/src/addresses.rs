@@ -1,5 +1,6 @@
 //! The addresses at which this machine reaches a testnet's nodes. They stay the same across restarts as long
-//! as they are free, because users write them into their Prometheus configuration.
+//! as they are free, because users write them into their applications and their Prometheus configuration. Every change
+//! is noted for the command line.
 
 use std::{collections::BTreeMap, io::ErrorKind, net::Ipv4Addr, ops::Range, path::Path};
 
@@ -23,6 +24,12 @@ pub struct Addresses {
     /// The loopback ports, keyed by `NODE/SERVICE`.
     #[serde(default)]
     ports: BTreeMap<String, u16>,
+    /// The original ports of the services that had to move, to which they return once those are free.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    original: BTreeMap<String, u16>,
+    /// What has moved in the testnet's last start, as sentences for the user.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub moves: Vec<String>,
     /// The ports that the user has chosen explicitly, which no other service may use.
     #[serde(skip)]
     pub reserved: Vec<u16>,
@@ -50,6 +57,15 @@ impl Addresses {
         self.block.unwrap_or(derived)
     }
 
+    /// Remembers the address block that the testnet got, if it got one.
+    pub fn set_block(&mut self, block: Option<u8>) {
+        if self.block.zip(block).is_some_and(|(before, now)| before != now) {
+            self.moves
+                .push("the nodes have new IP addresses, because their earlier ones are in use".to_owned());
+        }
+        self.block = block.or(self.block);
+    }
+
     /// Listens on the loopback port of a node's service, and remembers the port. A `fixed` port is never
     /// replaced by another one.
     pub async fn listen(
@@ -64,13 +80,29 @@ impl Addresses {
             return listener.with_context(|| format!("cannot listen on port {port} (--metrics-port)"));
         }
         let key = format!("{node}/{service}");
-        let known = self.ports.get(&key).copied();
+        let last = self.ports.get(&key).copied();
+        let original = self.original.get(&key).copied().or(last);
         let any = 0;
-        let ports = known.into_iter().chain(derived(testnet, &key)).chain([any]);
+        // A service that has to move must not displace one that has yet to listen.
+        let known: Vec<u16> = self.ports.values().chain(self.original.values()).copied().collect();
+        let new = derived(testnet, &key).filter(|port| !known.contains(port));
+        let ports = original.into_iter().chain(last).chain(new).chain([any]);
         for port in ports.filter(|port| !self.reserved.contains(port)) {
             match TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await {
                 Ok(listener) => {
                     let port = listener.local_addr().context("cannot determine the loopback port")?.port();
+                    let what = if node.is_empty() {
+                        format!("the testnet's `{service}`")
+                    } else {
+                        format!("`{service}` of {node}")
+                    };
+                    if let Some(original) = original.filter(|original| *original != port) {
+                        self.moves
+                            .push(format!("{what} is on port {port}, because its port {original} is in use"));
+                        self.original.insert(key.clone(), original);
+                    } else if self.original.remove(&key).is_some() {
+                        self.moves.push(format!("{what} is back on port {port}, which is free again"));
+                    }
                     self.ports.insert(key, port);
                     return Ok(listener);
                 }
@@ -113,6 +145,30 @@ mod tests {
         drop((first, other));
         assert_eq!(listen(&mut Addresses::default()).await.1, port, "it is derived again");
         assert_eq!(listen(&mut second).await.1, next, "it is remembered");
+        assert!(second.moves.is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_port_that_is_taken_moves_with_a_note_until_it_is_free_again() {
+        let mut addresses = Addresses::default();
+        let mut start = async || {
+            let listener = addresses.listen("moves-of-a-test", "v-0", "api", None).await.unwrap();
+            (listener.local_addr().unwrap().port(), listener, std::mem::take(&mut addresses.moves))
+        };
+        let (original, holder, _) = start().await;
+        for _ in 0..2 {
+            let (port, _listener, moves) = start().await;
+            assert_eq!(
+                moves,
+                [format!("`api` of v-0 is on port {port}, because its port {original} is in use")]
+            );
+        }
+        drop(holder);
+        assert_eq!(
+            start().await.2,
+            [format!("`api` of v-0 is back on port {original}, which is free again")]
+        );
+        assert!(start().await.2.is_empty());
     }
 
     #[test]
@@ -121,7 +177,7 @@ mod tests {
         let file = folder.path().join("addresses.json");
         assert_eq!(Addresses::read(&file).unwrap(), Addresses::default());
         let ports = BTreeMap::from([("validator-0/api".to_owned(), 20_123)]);
-        let known = Addresses { block: Some(7), ports, reserved: Vec::new() };
+        let known = Addresses { block: Some(7), ports, ..Addresses::default() };
         known.write(&file).unwrap();
         let read = Addresses::read(&file).unwrap();
         assert_eq!((read.block_of("any"), read), (7, known));

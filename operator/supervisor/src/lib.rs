@@ -38,6 +38,11 @@ use netsplit_host::{lock, paths::TestnetDir};
 
 use self::testnet::Testnet;
 
+/// Returns a sentence for each address that has moved in the testnet's last start.
+pub fn moved_addresses(dir: &TestnetDir) -> Result<Vec<String>> {
+    Ok(addresses::Addresses::read(&dir.addresses_file())?.moves)
+}
+
 /// Runs the supervisor until the testnet is taken down. That happens on request, on a signal, or when the
 /// testnet's owner or its network is gone.
 pub fn run(root: &Path, catalog: Catalog) -> LocalBoxFuture<'_, Result<()>> {

@@ -83,6 +83,7 @@ impl Testnet {
 
         let config = LocalConfig::new(dir.root.clone()).context("cannot find netsplit's own executable")?;
         let mut addresses = Addresses::read(&dir.addresses_file())?;
+        addresses.moves.clear();
         let observe = Observe::read(&dir)?;
         addresses.reserved = observe
             .metrics_port
@@ -100,7 +101,7 @@ impl Testnet {
         // Check for data before the backend creates the nodes' directories.
         let has_data = dir.has_nodes();
         let backend = Arc::new(LocalBackend::launch(config).await?);
-        addresses.block = backend.block().or(addresses.block);
+        addresses.set_block(backend.block());
         let genesis = crate::genesis::resolve(&dir, &*chain, has_data)?;
         // Compiling a Chain starts workers, so it is repeated only if the plan has changed.
         let chain_of = |plan: &TestnetPlan| if plan.genesis.is_some() { catalog(plan) } else { Ok(chain) };

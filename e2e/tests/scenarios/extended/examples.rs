@@ -91,7 +91,7 @@ fn the_example_with_crashes_passes() {
     let outcome = passes(&Lab::new(), &example);
     let ids: Vec<&str> = outcome.faults.iter().map(|fault| fault.id.as_str()).collect();
     assert_eq!(ids, ["crashes/crash/1", "crashes/crash/2"]);
-    assert_eq!(outcome.verdict.expectations.len(), 6, "each recovery is judged: {}", outcome.words());
+    assert_eq!(outcome.verdict.expectations.len(), 7, "each recovery is judged: {}", outcome.words());
 }
 
 #[test]

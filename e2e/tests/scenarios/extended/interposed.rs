@@ -46,8 +46,8 @@ fn only_a_power_loss_reveals_an_answer_before_the_sync() {
 }
 
 #[test]
-fn a_declared_loss_of_recent_blocks_passes_and_is_named() {
-    on(&Here::new()).a_declared_loss_of_recent_blocks_passes_and_is_named();
+fn a_declared_loss_passes_unless_it_is_the_whole_chain() {
+    on(&Here::new()).a_declared_loss_passes_unless_it_is_the_whole_chain();
 }
 
 #[test]

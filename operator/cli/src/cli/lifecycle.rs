@@ -78,7 +78,7 @@ pub struct RunArgs {
     pub json: bool,
     /// Write report.html, report.json and junit.xml to this directory, and also the nodes' logs if the run
     /// does not pass. For a suite, write index.html, suite.json, summary.md, junit.xml and a subdirectory for
-    /// each run
+    /// each run. Without this option, a run that does not pass leaves its report in the state directory
     #[arg(long, value_name = "DIR")]
     pub report: Option<PathBuf>,
     /// How long to wait for the testnet's first final block [default: 1m, or 5m on Kubernetes; longer for a

@@ -1,14 +1,19 @@
-//! Applies a file to a running testnet.
+//! Compares a running testnet with its file. `up` applies the differences. A run applies only the links and the
+//! load's rate of a file that it was given, and refuses a testnet that differs in any other way.
 
 use anyhow::{Context as _, Result};
-use netsplit_engine::changes;
-use netsplit_spec::Testnet;
+use netsplit_engine::changes::{self, Difference};
+use netsplit_spec::{Experiment, Testnet};
 
-use super::request::{Described, Request};
+use super::{
+    rebuilt,
+    request::{Described, Named, Request},
+};
 use crate::{
+    checks,
     cli::Place,
-    documents,
-    images::choice,
+    images::{self, choice},
+    problem::Usage,
     shutdown::Interrupt,
     targets::{Found, Target},
 };
@@ -25,67 +30,141 @@ pub async fn with_file(found: &Found, file: &str, wanted: &Testnet) -> Result<bo
     Ok(true)
 }
 
-/// Returns an experiment's testnet if a user has already started it. A testnet definition from `-f` or from
-/// the experiment's own file is applied first, because the verdict must be about that definition. A signal
-/// does not interrupt this change, which may restart the testnet.
+/// The definition of a running testnet in a run's files.
+#[derive(Clone)]
+pub struct Definition {
+    pub described: Described,
+    /// Whether it comes from `-f` or from the experiment's own file. Otherwise none of it is applied, because the
+    /// user did not name that file and there may be several.
+    pub is_given: bool,
+}
+
+impl Definition {
+    /// Finds the definition that the run would use if the testnet were not running.
+    pub fn find(request: &Request, named: &[Named], current: &Testnet) -> Result<Option<Self>> {
+        let given = request.given()?;
+        let is_given = given.is_some();
+        let other = || request.in_other_file(named).map_err(|error| Usage(format!("{error:#}")));
+        let Some(mut described) = (if is_given { given } else { other()? }) else { return Ok(None) };
+        // `run --keep` may have switched `interpose` on for the same file.
+        described.testnet.interpose = described.testnet.interpose.with(current.interpose);
+        described.testnet.in_images = current.in_images;
+        Ok(Some(Self { described, is_given }))
+    }
+
+    /// Returns the testnet, if a run applies it.
+    pub fn given(&self) -> Option<&Testnet> {
+        self.is_given.then_some(&self.described.testnet)
+    }
+
+    /// Fails if the running testnet differs in anything that a run does not apply. `command` is
+    /// [`Target::command`].
+    pub fn ensure_matches(&self, current: &Testnet, command: &str) -> Result<(), Usage> {
+        let Described { file, testnet } = &self.described;
+        let mut differences = changes::between(current, testnet);
+        differences.retain(|difference| !(self.is_given && is_applied_by_run(difference)));
+        if differences.is_empty() {
+            return Ok(());
+        }
+        let name = &testnet.name;
+        let other_file = if self.is_given { "" } else { ", and `-f` selects another file for it" };
+        Err(Usage(format!(
+            "testnet `{name}` is running, and differs from {file}: {}. `{command} up -f {file} -t {name}` changes the \
+             running testnet{other_file}. To leave it alone, give your testnet another name",
+            changes::list(&differences)
+        )))
+    }
+}
+
+/// These changes are undone as easily as they are made, and restart no node.
+fn is_applied_by_run(difference: &Difference) -> bool {
+    difference.field == "load.transfersPerSecond" || difference.field.split('.').next() == Some("links")
+}
+
+/// Returns an experiment's testnet if a user has already started it, after [`make_ready`].
 pub async fn for_run(target: &dyn Target, request: &Request, interrupt: &Interrupt) -> Result<Option<Found>> {
     let found = interrupt.unless_signalled(started_by_user(target, request.testnet())).await??;
     let Some(found) = found else { return Ok(None) };
-    ensure_same_images(target, &found).await?;
-    let given = given_for(request, &found).await?;
-    request.ensure_overrides_used(given.as_ref().map(|given| &given.testnet))?;
-    if !request.overrides.is_empty() {
-        // Validate here: the supervisor receives the experiment with the overrides applied, so its errors
-        // could not name a line of the file.
-        let current = found.handle.current_spec().await?;
-        request.validate(given.as_ref().map_or(&current, |given| &given.testnet))?;
-    }
-    with_given_file(target, found, request, given.as_ref()).await
-}
-
-/// Fails if `--images` contradicts the way in which a testnet on this machine is running.
-pub async fn ensure_same_images(target: &dyn Target, found: &Found) -> Result<()> {
-    if target.kind() == Place::Machine && choice::is_explicit() {
-        choice::ensure_same(&found.handle.current_spec().await?)?;
-    }
-    Ok(())
-}
-
-/// Returns the definition that a run applies to a running testnet, if it has one. It never switches `interpose`
-/// off, because `run --keep` may have switched it on for the same file.
-pub async fn given_for(request: &Request, found: &Found) -> Result<Option<Described>> {
-    let Some(mut given) = request.given()? else { return Ok(None) };
     let current = found.handle.current_spec().await?;
-    given.testnet.interpose = given.testnet.interpose.with(current.interpose);
-    given.testnet.in_images = current.in_images;
-    Ok(Some(given))
+    let definition = Definition::find(request, &[], &current)?;
+    request.ensure_overrides_used(definition.as_ref().and_then(Definition::given))?;
+    make_ready(target, found, request, definition.as_ref(), interrupt).await.map(Some)
 }
 
 /// Does the same as [`for_run`], for a testnet that was running when its suite was checked.
 pub async fn for_suite_run(
     target: &dyn Target,
     request: &Request,
-    given: Option<&Described>,
+    definition: Option<&Definition>,
     interrupt: &Interrupt,
 ) -> Result<Found> {
     let gone =
         || format!("testnet `{}` was running when the suite began, but has stopped", request.testnet());
     let found =
         interrupt.unless_signalled(started_by_user(target, request.testnet())).await??.with_context(gone)?;
-    with_given_file(target, found, request, given).await?.with_context(gone)
+    make_ready(target, found, request, definition, interrupt).await
 }
 
-async fn with_given_file(
+/// Checks that the verdict will be about the files and images of a run, and only then applies a given file.
+async fn make_ready(
     target: &dyn Target,
     found: Found,
     request: &Request,
-    given: Option<&Described>,
-) -> Result<Option<Found>> {
-    if let Some(given) = given {
-        return changed(target, found, &given.file, &given.testnet).await;
+    definition: Option<&Definition>,
+    interrupt: &Interrupt,
+) -> Result<Found> {
+    let current = found.handle.current_spec().await?;
+    definition.map_or(Ok(()), |definition| definition.ensure_matches(&current, &target.command()))?;
+    ensure_same_images(target, &found).await?;
+    let given = definition.filter(|definition| definition.is_given).map(|definition| &definition.described);
+    let testnet = given.map_or_else(|| current.clone(), |given| given.testnet.clone().inheriting(&current));
+    if !request.overrides.is_empty() {
+        // Validate here: the supervisor receives the experiment with the overrides applied, so its errors
+        // could not name a line of the file.
+        request.validate(&testnet)?;
     }
-    note_file_beside(target, request, &found).await?;
-    Ok(Some(found))
+    let experiment = &request.asked.experiment;
+    if checks::are_needed(experiment) {
+        checks::ensure(experiment, &testnet, target.kind())?;
+    }
+    interrupt.unless_signalled(ensure_same_software(&found, &testnet, experiment)).await??;
+    match given {
+        // The handle may have a copy of the earlier spec.
+        Some(given) if with_file(&found, &given.file, &given.testnet).await? => {
+            target.get(found.name()).await?.with_context(|| format!("testnet `{}` has stopped", found.name()))
+        }
+        _ => Ok(found),
+    }
+}
+
+/// Fails if a program, a script or an image is no longer the one that the nodes run.
+pub async fn ensure_same_software(found: &Found, testnet: &Testnet, experiment: &Experiment) -> Result<()> {
+    rebuilt::ensure_programs_unchanged(experiment, testnet, &found.state.nodes)?;
+    images::ensure_unchanged(&found.state, testnet, experiment).await
+}
+
+/// Fails if a testnet on this machine runs the host's programs although this command would use its images, or the
+/// other way round.
+pub async fn ensure_same_images(target: &dyn Target, found: &Found) -> Result<()> {
+    if target.kind() == Place::Machine {
+        choice::ensure_same(&found.handle.current_spec().await?)?;
+    }
+    Ok(())
+}
+
+/// Fails if a launch would replace a failed testnet on Kubernetes, which may be another user's and have data. On
+/// this machine, a run takes another name instead.
+pub async fn ensure_no_namesake(target: &dyn Target, name: &str) -> Result<()> {
+    if target.kind() == Place::Kubernetes && target.get(name).await?.is_some_and(|found| !found.is_alive()) {
+        return Err(Usage(format!(
+            "testnet `{name}` exists {}, and has failed: `{} down -t {name}` deletes it with its data. To leave it \
+             alone, give your testnet another name",
+            target.place(),
+            target.command()
+        ))
+        .into());
+    }
+    Ok(())
 }
 
 /// Returns the spec of the running testnet if [`for_run`] would use it unchanged. Changes nothing.
@@ -95,13 +174,19 @@ pub async fn for_dry_run(target: &dyn Target, request: &Request) -> Result<Optio
     let Ok(Some(found)) = started_by_user(target, request.testnet()).await else {
         return Ok(None);
     };
-    if request.given()?.is_some() {
-        return Ok(None);
+    let current = found.handle.current_spec().await?;
+    if let Some(definition) = Definition::find(request, &[], &current)? {
+        if let Err(Usage(why)) = definition.ensure_matches(&current, &target.command()) {
+            eprintln!("note: this shows the file's testnet, and a run would be refused: {why}");
+            return Ok(None);
+        }
+        if definition.is_given {
+            return Ok(None);
+        }
     }
     request.ensure_overrides_used(None)?;
     eprintln!("testnet {} is running, so its current spec is used", found.name());
-    note_file_beside(target, request, &found).await?;
-    found.handle.current_spec().await.map(Some)
+    Ok(Some(current))
 }
 
 /// Returns the testnet with this name if it is running and does not belong to another `netsplit run`.
@@ -109,29 +194,48 @@ pub async fn started_by_user(target: &dyn Target, name: &str) -> Result<Option<F
     Ok(target.get(name).await?.filter(|found| found.is_alive() && !found.belongs_to_run))
 }
 
-/// Prints how a sibling file's definition of the testnet differs from the running testnet. The differences
-/// are not applied, because the user did not name that file and there may be several.
-async fn note_file_beside(target: &dyn Target, request: &Request, found: &Found) -> Result<()> {
-    match documents::beside(&request.path, found.name(), &request.overrides) {
-        Ok(None) => {}
-        Ok(Some((path, other))) => {
-            let differences = changes::between(&found.handle.current_spec().await?, &other);
-            if !differences.is_empty() {
-                eprintln!(
-                    "note: {0} differs from the running testnet: {1}; `{2} up -f {0}` applies it",
-                    path.display(),
-                    changes::list(&differences),
-                    target.command()
-                );
+#[cfg(test)]
+mod tests {
+    use netsplit_spec::{Document, crd};
+
+    use super::*;
+
+    fn testnet(group: &str, more: &str) -> Testnet {
+        let text = format!(
+            "{{apiVersion: netsplit.dev/v1alpha1, kind: Testnet, metadata: {{name: t}}, spec: {{blockTime: 1s, \
+             nodes: [{{name: v, count: 4, {group}}}], {more}}}}}"
+        );
+        let Document::Testnet(testnet) = netsplit_spec::parse(&text, "t.yaml").unwrap().remove(0) else {
+            panic!("it is a testnet")
+        };
+        testnet
+    }
+
+    #[test]
+    fn a_run_applies_only_the_links_and_the_rate_of_a_given_file() {
+        let on_machine = testnet("", "");
+        let on_kubernetes = crd::Testnet::of(&on_machine).unwrap().running().unwrap();
+        for current in [on_machine, on_kubernetes] {
+            let refusal = |is_given, group, more| {
+                let described = Described { file: "t.yaml".to_owned(), testnet: testnet(group, more) };
+                Definition { described, is_given }.ensure_matches(&current, "netsplit").err()
+            };
+            assert!(refusal(true, "", "").is_none() && refusal(false, "", "").is_none());
+            for more in ["links: {latency: 60ms}", "load: {transfersPerSecond: 5}"] {
+                assert!(refusal(true, "", more).is_none() && refusal(false, "", more).is_some(), "{more}");
+            }
+            for (group, more, field) in [
+                ("env: {LOG: debug}", "links: {latency: 60ms}", "nodes.v.env.LOG"),
+                ("image: other", "", "nodes.v.image"),
+                ("", "topology: ring", "topology"),
+                // These replace the pods on Kubernetes.
+                ("", "nodeSelector: {disk: ssd}", "nodeSelector.disk"),
+                ("", "faults: off", "faults"),
+                ("", "storage: 1Gi", "storage"),
+            ] {
+                let Usage(why) = refusal(true, group, more).unwrap();
+                assert!(why.contains(&format!("differs from t.yaml: {field} (")), "{why}");
             }
         }
-        Err(error) => eprintln!("note: the running testnet is used as it is; {error:#}"),
     }
-    Ok(())
-}
-
-/// Applies the file and returns the running testnet. The testnet is looked up again after a change, which may
-/// have restarted it.
-async fn changed(target: &dyn Target, found: Found, file: &str, wanted: &Testnet) -> Result<Option<Found>> {
-    if with_file(&found, file, wanted).await? { target.get(found.name()).await } else { Ok(Some(found)) }
 }

@@ -38,7 +38,7 @@ pub async fn run(target: &dyn Target, args: &CrashPointsArgs) -> Result<ExitCode
     let testnet = documents::testnet(documents::read(&args.path, &set)?, &file, args.name.as_deref())?;
     overrides::ensure_used(&set, &overrides::origins(&testnet))?;
     let experiment = survey(&testnet, args.lasts.0)?;
-    let testnet = choice::for_new(testnet.started_for(&experiment), &[], target.kind())?;
+    let testnet = choice::for_new(testnet.started_for(&experiment), target.kind())?;
     output::survive_closed_output();
     let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
     let options = Options {

@@ -13,21 +13,16 @@ use netsplit_proto::control::Node;
 use netsplit_spec::{Experiment, FaultKind, Testnet};
 use netsplit_supervisor::{programs, upgrades};
 
-use crate::{problem::Usage, targets::Found};
+use crate::problem::Usage;
 
 /// Fails if a program or script has changed since the nodes started. The user would otherwise mistake a
 /// verdict about the running nodes for a verdict about the new build.
-pub async fn ensure_programs_unchanged(experiment: &Experiment, found: &Found) -> Result<()> {
-    let nodes = &found.state.nodes;
-    // An experiment without expectations does not judge the nodes.
-    if experiment.expect.is_empty() || nodes.iter().flat_map(files_of).next().is_none() {
+pub fn ensure_programs_unchanged(experiment: &Experiment, testnet: &Testnet, nodes: &[Node]) -> Result<()> {
+    if nodes.iter().flat_map(files_of).next().is_none() {
         return Ok(());
     }
-    let upgraded = if experiment.upgrades().next().is_some() {
-        Upgraded::by(experiment, &found.handle.current_spec().await?)?
-    } else {
-        Upgraded::default()
-    };
+    let has_upgrades = experiment.upgrades().next().is_some();
+    let upgraded = if has_upgrades { Upgraded::by(experiment, testnet)? } else { Upgraded::default() };
     for (file, running) in files_to_check(nodes, &upgraded) {
         match File::open(file).and_then(digest) {
             Ok(on_disk) if on_disk == *running => {}
@@ -35,7 +30,10 @@ pub async fn ensure_programs_unchanged(experiment: &Experiment, found: &Found) -
                 "{file} has changed since the nodes started, so the verdict would be about the old one: \
                  to use the new one, run `netsplit stop` and `netsplit start`, or add an `upgrade` fault"
             ))),
-            Err(error) => eprintln!("warning: cannot tell whether the nodes still run {file}: {error}"),
+            Err(error) => bail!(Usage(format!(
+                "cannot read {file} ({error}), so the verdict might be about an old version of it: restore that \
+                 file, or run `netsplit stop` and `netsplit up` to start the nodes anew"
+            ))),
         }
     }
     Ok(())
@@ -108,7 +106,24 @@ impl Upgraded {
 
 #[cfg(test)]
 mod tests {
+    use netsplit_spec::Document;
+
     use super::*;
+
+    #[test]
+    fn a_program_that_cannot_be_compared_is_refused_even_without_expectations() {
+        let text = "{apiVersion: netsplit.dev/v1alpha1, kind: Testnet, metadata: {name: t}, spec: {blockTime: 1s, \
+                    nodes: [{name: v}]}}\n---\n{apiVersion: netsplit.dev/v1alpha1, kind: Experiment, \
+                    metadata: {name: e}, spec: {testnet: t, faults: [{at: 1s, for: 1s, kill: [v]}]}}";
+        let documents = netsplit_spec::parse(text, "t.yaml").unwrap();
+        let [Document::Testnet(testnet), Document::Experiment(experiment)] = &documents[..] else {
+            panic!("{documents:?}")
+        };
+        let node =
+            Node { program: "/no/such/program".to_owned(), digest: "old".to_owned(), ..Node::default() };
+        let error = ensure_programs_unchanged(experiment, testnet, &[node]).unwrap_err();
+        assert!(error.is::<Usage>() && error.to_string().starts_with("cannot read /no/such"), "{error}");
+    }
 
     #[test]
     fn scripts_and_sidecars_are_checked_unless_an_upgrade_starts_them_anew() {

@@ -16,22 +16,23 @@ use netsplit_report::{
     self as report,
     logs::{self, Log},
 };
-use netsplit_spec::Testnet;
+use netsplit_spec::{Experiment, Testnet};
+use serde::Serialize;
 
 use super::{
     apply,
     event_log::{self, EventLog},
     first_start::FirstStart,
-    page, rebuilt,
+    page,
     request::{self, Request, Selection},
     start::{self, Goal},
     suite,
 };
 use crate::{
     checks,
-    cli::{Place, RunArgs},
+    cli::RunArgs,
     images::{self, Need, choice},
-    output,
+    kept_reports, output,
     problem::{self, Usage},
     shutdown::{Interrupt, Interrupted, Signal},
     targets::{Found, Handle, Launched, RequestedExperiment, Target, Updates},
@@ -64,11 +65,7 @@ async fn run_single(target: &dyn Target, args: &RunArgs, request: &Request) -> R
     let run = Run::new(target, &request.asked, options, &interrupt);
     match apply::for_run(target, request, &interrupt).await {
         Ok(Some(found)) => run.on_running(&found).await,
-        Ok(None) => {
-            let testnet =
-                choice::for_new(request.find_testnet()?, &[&request.asked.experiment], target.kind())?;
-            run.on_new(&testnet).await
-        }
+        Ok(None) => run.on_new(&choice::for_new(request.find_testnet()?, target.kind())?).await,
         Err(error) if error.is::<Interrupted>() => {
             run.prepare(&[])?;
             run.conclude(Ended::before_launch(error), &[]).await
@@ -80,7 +77,8 @@ async fn run_single(target: &dyn Target, args: &RunArgs, request: &Request) -> R
 /// The options for executing and printing one run.
 #[derive(Clone, Copy)]
 pub(super) struct Options<'a> {
-    /// The directory for the report. Any earlier report is removed from it.
+    /// The directory for the report. Any earlier report is removed from it. Without one, a run that does not pass
+    /// leaves its report in the state directory.
     pub report: Option<&'a Path>,
     /// Whether the run is one of many, in which case its report has no JUnit file of its own.
     pub is_in_suite: bool,
@@ -112,8 +110,20 @@ pub(super) struct Finished {
     pub outcome: RunOutcome,
     /// Whether the report was written to the requested directory.
     pub has_report: bool,
+    /// The directory of a report that was written to any other place.
+    pub other_report: Option<PathBuf>,
     /// See [`FirstStart::lasted`].
     pub first_start: Option<Duration>,
+}
+
+/// What `--json` prints.
+#[derive(Serialize)]
+struct Printed {
+    #[serde(flatten)]
+    outcome: RunOutcome,
+    /// See [`Finished::other_report`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    report: Option<String>,
 }
 
 /// One execution of an experiment. It returns an error only if the run is rejected before it starts. Every
@@ -228,25 +238,14 @@ impl<'a> Run<'a> {
         self.conclude(ended, &nodes).await
     }
 
-    /// Runs the experiment on a user's testnet, and writes the report.
+    /// Runs the experiment on a user's testnet that [`apply`] has checked, and writes the report.
     pub async fn on_running(mut self, found: &Found) -> Result<Finished> {
-        if checks::are_needed(&self.asked.experiment) {
-            checks::ensure(&self.asked.experiment, &found.handle.current_spec().await?, self.target.kind())?;
-        }
-        rebuilt::ensure_programs_unchanged(&self.asked.experiment, found).await?;
         let nodes: Vec<String> = found.state.nodes.iter().map(|node| node.name.clone()).collect();
         self.prepare(&nodes)?;
         say(&format!("running {} on {}, which is already up", self.asked.experiment.name, found.name()));
         // Show which software the nodes run, because after an upgrade it differs from the testnet's file.
         eprint!("{}", super::status::software(&found.state.nodes).trim_start());
-        if self.options.report.is_some() || self.target.kind() == Place::Machine {
-            match found.handle.current_spec().await {
-                Ok(testnet) => self.use_testnet(testnet),
-                Err(error) => {
-                    say(&format!("error: the report will not include the testnet's spec: {error:#}"));
-                }
-            }
-        }
+        self.use_testnet(found.handle.current_spec().await?);
         let ended = self.follow(&*found.handle, false).await;
         self.conclude(ended, &nodes).await
     }
@@ -258,6 +257,7 @@ impl<'a> Run<'a> {
 
     /// Starts the testnet, unless an image of the experiment's upgrades cannot be used.
     async fn launch(&self, testnet: &Testnet) -> Result<Launched> {
+        self.interrupt.unless_signalled(apply::ensure_no_namesake(self.target, &testnet.name)).await??;
         let upgrades = images::prepare(testnet, Need::Upgrades(&self.asked.experiment), None);
         self.interrupt.unless_signalled(upgrades).await??;
         self.target.launch(testnet, !self.options.keep, self.interrupt).await
@@ -297,12 +297,6 @@ impl<'a> Run<'a> {
         let ready = async {
             if let Some(testnet) = self.testnet.as_ref().filter(|testnet| testnet.in_images) {
                 images::pin(&self.name, testnet, Need::Upgrades(&self.asked.experiment)).await?;
-                if !begins_with_testnet {
-                    for warning in images::moved_tags(&self.name).await? {
-                        say(&format!("warning: {warning}"));
-                        self.warnings.push(warning);
-                    }
-                }
             }
             anyhow::Ok(page::for_run(handle).await)
         };
@@ -394,56 +388,59 @@ impl<'a> Run<'a> {
         for log in &mut written {
             log.restore_last_lines(&outcome.exits);
         }
-        outcome.logs = logs::summarize(&written, self.options.report.is_some());
-        let mut has_report = false;
-        if let Some(wanted) = self.options.report {
-            let program = self.target.command();
-            let about = report::About::of(
-                &program,
-                outcome.started_ms,
-                &self.asked.experiment,
-                self.testnet.as_ref(),
-            );
-            match about.and_then(|about| self.keep_report(wanted, &outcome, &about, &written)) {
-                Ok(dir) => {
-                    has_report = dir == wanted;
-                    self.print_progress(&format!("report: {}", dir.join("report.html").display()));
-                    if !written.is_empty() {
-                        self.print_progress(&format!(
-                            "logs of the nodes: {}",
-                            dir.join(logs::FOLDER).join("*.log").display()
-                        ));
-                    }
-                }
-                Err(error) => say(&format!("error: cannot write the report: {error:#}")),
+        outcome.logs = logs::summarize(&written, true);
+        let report = if has_passed && self.options.report.is_none() {
+            None
+        } else {
+            let kept = self.keep_report(&outcome, &written);
+            kept.inspect_err(|error| say(&format!("error: cannot write the report: {error:#}"))).ok()
+        };
+        let has_report = report.is_some() && report.as_deref() == self.options.report;
+        // A command that prints its own line for each run knows only the directory that it has asked for.
+        if let Some(dir) = report.as_ref().filter(|_| !has_report || self.options.output != Output::Quiet) {
+            say(&format!("report: {}", dir.join("report.html").display()));
+            if !written.is_empty() {
+                self.print_progress(&format!(
+                    "logs of the nodes: {}",
+                    dir.join(logs::FOLDER).join("*.log").display()
+                ));
             }
-        } else if !written.is_empty() {
-            self.print_progress("the nodes' logs are removed with their testnet; `--report DIR` keeps them");
         }
+        let other_report = report.filter(|_| !has_report);
         match self.options.output {
             Output::Text => print_verdict(&format!("\n{}", outcome.summary().trim_end())),
             Output::Json => print_verdict(
-                &serde_json::to_string_pretty(&outcome.brief())
-                    .context("cannot write the verdict as JSON")?,
+                &serde_json::to_string_pretty(&Printed {
+                    outcome: outcome.brief(),
+                    report: other_report.as_ref().map(|dir| dir.display().to_string()),
+                })
+                .context("cannot write the verdict as JSON")?,
             ),
             Output::Stderr => say(&format!("\n{}", outcome.summary())),
             Output::Progress | Output::Quiet => {}
         }
-        Ok(Finished { outcome, has_report, first_start: self.first_start.lasted })
+        Ok(Finished { outcome, has_report, other_report, first_start: self.first_start.lasted })
     }
 
-    /// Writes the report into `dir`, or into a new temporary folder if that fails; returns the folder.
-    fn keep_report(
-        &self,
-        dir: &Path,
-        outcome: &RunOutcome,
-        about: &report::About,
-        logs: &[Log],
-    ) -> Result<PathBuf> {
-        let write = if self.options.is_in_suite { report::write_in_suite } else { report::write };
-        let Err(error) = write(dir, outcome, about, logs) else { return Ok(dir.to_owned()) };
-        say(&format!("error: the report is not in {}: {error:#}", dir.display()));
-        report::write_elsewhere(outcome, about, logs)
+    /// Writes the report into the requested directory, or else into the state directory. If that fails, it uses a new
+    /// temporary folder. Returns the folder.
+    fn keep_report(&self, outcome: &RunOutcome, logs: &[Log]) -> Result<PathBuf> {
+        let (experiment, testnet) = (&self.asked.experiment, self.testnet.as_ref());
+        let program = command_to_repeat(self.target, experiment, testnet);
+        let about = report::About::of(&program, outcome.started_ms, experiment, testnet)?;
+        let wanted = self.options.report;
+        let write =
+            if self.options.is_in_suite && wanted.is_some() { report::write_in_suite } else { report::write };
+        let dir = wanted.map_or_else(|| kept_reports::create(&experiment.name), |dir| Ok(dir.to_owned()));
+        let written = dir.and_then(|dir| {
+            write(&dir, outcome, &about, logs)
+                .with_context(|| format!("the report is not in {}", dir.display()))?;
+            Ok(dir)
+        });
+        written.or_else(|error| {
+            say(&format!("error: {error:#}"));
+            report::write_elsewhere(outcome, &about, logs)
+        })
     }
 
     /// Returns the testnet's state if it still responds.
@@ -467,6 +464,16 @@ impl<'a> Run<'a> {
         }
         logs
     }
+}
+
+/// Returns the start of a command line that repeats a run.
+pub(super) fn command_to_repeat(
+    target: &dyn Target,
+    experiment: &Experiment,
+    testnet: Option<&Testnet>,
+) -> String {
+    let is_on_host = testnet.is_some_and(|testnet| choice::overrides_images(experiment, testnet));
+    if is_on_host { format!("{} --images never", target.command()) } else { target.command() }
 }
 
 /// Removes the testnet of a run. A failed cleanup does not change the verdict.

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     checks,
-    cli::SweepArgs,
+    cli::{Place, SweepArgs},
     images::{self, Need, choice},
     output,
     problem::Usage,
@@ -21,11 +21,8 @@ use crate::{
 };
 
 pub async fn run(target: &dyn Target, args: &SweepArgs) -> Result<ExitCode> {
-    let Variant { request, testnet } = Variant::at(args, args.vary.low, false)?;
-    let lowest =
-        Variant { testnet: choice::for_new(testnet, &[&request.asked.experiment], target.kind())?, request };
-    let in_images = lowest.testnet.in_images;
-    for Variant { request, testnet } in [&lowest, &Variant::at(args, args.vary.high, in_images)?] {
+    let lowest = Variant::at(args, args.vary.low, target.kind())?;
+    for Variant { request, testnet } in [&lowest, &Variant::at(args, args.vary.high, target.kind())?] {
         checks::ensure(&request.asked.experiment, testnet, target.kind())?;
         target.check(testnet).await?;
         images::prepare(testnet, Need::Upgrades(&request.asked.experiment), None).await?;
@@ -42,7 +39,6 @@ pub async fn run(target: &dyn Target, args: &SweepArgs) -> Result<ExitCode> {
         experiment: lowest.request.asked.experiment.name,
         sweep: Sweep::new(args.vary.clone(), args.repeat),
         runs: Vec::new(),
-        in_images,
     };
     let ended = runner.run_all(&interrupt).await;
     interrupt.mark_shutting_down();
@@ -70,12 +66,12 @@ struct Variant {
 }
 
 impl Variant {
-    fn at(args: &SweepArgs, value: u64, in_images: bool) -> Result<Self> {
+    fn at(args: &SweepArgs, value: u64, place: Place) -> Result<Self> {
         let assignment = format!("{}={}", args.vary.path, args.vary.text(value));
         let read = || {
             let varied = assignment.parse::<Override>().map_err(|error| Usage(error.to_string()))?;
             let request = request::one(&args.experiment, &args.common.set.and(varied.varied()))?;
-            let testnet = Testnet { in_images, ..request.locate(&[])?.testnet };
+            let testnet = choice::for_new(request.locate(&[])?.testnet, place)?;
             request.ensure_overrides_used(Some(&testnet))?;
             request.validate(&testnet)?;
             anyhow::Ok(Self { request, testnet })
@@ -90,8 +86,6 @@ struct SweepRunner<'a> {
     experiment: String,
     sweep: Sweep,
     runs: Vec<report::Run>,
-    /// Whether the testnets run in their images, which is decided once for all values.
-    in_images: bool,
 }
 
 impl SweepRunner<'_> {
@@ -100,7 +94,7 @@ impl SweepRunner<'_> {
         while let Some(value) = self.sweep.next() {
             // Write the report before every run, because a CI system may kill the command at any time.
             args.report.as_deref().map(|dir| self.view().write(dir)).transpose()?;
-            let Variant { request, testnet } = Variant::at(args, value, self.in_images)?;
+            let Variant { request, testnet } = Variant::at(args, value, self.target.kind())?;
             let folder = args.report.as_deref().map(|dir| report::folder_of(dir, self.runs.len() + 1));
             let options = Options {
                 report: folder.as_deref(),

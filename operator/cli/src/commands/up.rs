@@ -99,6 +99,9 @@ pub async fn bring_up(
     };
     let seconds = launched.since.elapsed().as_secs_f64();
     println!("{} is up: {resumed}first block final after {seconds:.1} s", state.name);
+    for moved in launched.handle.moved_addresses()? {
+        eprintln!("warning: {moved}");
+    }
     // After Ctrl-C, the command exits without printing the addresses.
     if let Ok(addresses) = interrupt.unless_signalled(page::for_up(&*launched.handle)).await {
         println!("{addresses}");

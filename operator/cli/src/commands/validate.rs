@@ -105,13 +105,16 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
                 let refusal = chain_error(testnet).or_else(|| {
                     is_for_a_cluster.then(|| kubernetes_error(testnet, crate::chains::of)).flatten()
                 });
+                // Images cannot be read from a chain that has errors.
+                let placement =
+                    if refusal.is_none() { placement_problems(path, testnet, place) } else { Vec::new() };
                 // The problem names its document, and so do some of the errors.
                 let refusal = refusal.map(|why| why.trim_start_matches(&format!("{name}: ")).to_owned());
                 checked
                     .problems
                     .extend(refusal.map(|why| Problem { document: name.clone(), ..of_file(path, why) }));
                 checked.problems.extend(crate::checks::load_script_problem(testnet, place));
-                checked.problems.extend(placement_problems(path, testnet, place));
+                checked.problems.extend(placement);
                 checked.documents.push(name);
             }
             Document::Chain(chain) => {
@@ -148,16 +151,13 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
     checked
 }
 
-/// Returns why `--images` or an `overlay` rules a testnet out. Its other programs and images are checked with its
+/// Returns why `--images`, its images or an `overlay` rule a testnet out. Its other programs are checked with its
 /// experiments.
 fn placement_problems(path: &Path, testnet: &Testnet, place: Place) -> Vec<Problem> {
-    let decided = match place {
-        Place::Machine => choice::for_validation(testnet, None),
-        Place::Kubernetes => Ok(testnet.clone()),
-    };
-    match decided {
+    let has_overlay = testnet.nodes.iter().any(|group| !group.software.overlay.is_empty());
+    match choice::for_new(testnet.clone(), place) {
         Err(Usage(why)) => vec![of_file(path, why)],
-        Ok(testnet) if testnet.nodes.iter().all(|group| group.software.overlay.is_empty()) => Vec::new(),
+        Ok(testnet) if !testnet.in_images && !has_overlay => Vec::new(),
         Ok(testnet) => {
             let unfit = netsplit_spec::fits(crate::checks::runs_in(&testnet, place), &testnet, None).err();
             unfit.iter().flat_map(netsplit_spec::Problems::iter).cloned().collect()
@@ -165,11 +165,10 @@ fn placement_problems(path: &Path, testnet: &Testnet, place: Place) -> Vec<Probl
     }
 }
 
-/// On this machine, an experiment is valid if it fits either the host's programs or the images.
 fn experiment_problems(experiment: &Experiment, testnet: &Testnet, place: Place) -> Vec<Problem> {
     // A refusal is reported with the testnet.
-    let decided = (place == Place::Machine).then(|| choice::for_validation(testnet, Some(experiment)).ok());
-    crate::checks::problems(experiment, decided.flatten().as_ref().unwrap_or(testnet), place)
+    let decided = choice::for_new(testnet.clone(), place);
+    crate::checks::problems(experiment, decided.as_ref().unwrap_or(testnet), place)
 }
 
 /// Returns the first error in a template or an expression of the testnet's chain.

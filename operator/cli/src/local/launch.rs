@@ -30,7 +30,7 @@ use super::{
 };
 use crate::{
     cli::Place,
-    images::{self, Need, choice},
+    images::{self, Need, choice, needed},
     preflight,
     problem::Usage,
     targets::{Launched, runs_already},
@@ -77,10 +77,8 @@ pub async fn up(wanted: &Testnet, own: bool, fresh: bool, observe: Observe) -> R
     loop {
         let expected = stopped_spec(&wanted.name).filter(|_| !fresh);
         let testnet = match &expected {
-            Some(kept) => {
-                Testnet { in_images: choice::for_stopped(wanted, kept)?, ..wanted.clone().inheriting(kept) }
-            }
-            None => choice::for_new(wanted.clone(), &[], Place::Machine)?,
+            Some(kept) => resumed(wanted, kept)?,
+            None => choice::for_new(wanted.clone(), Place::Machine)?,
         };
         check(&testnet).await?;
         let dir = TestnetDir::of(&testnet.name)?;
@@ -107,9 +105,15 @@ pub async fn up(wanted: &Testnet, own: bool, fresh: bool, observe: Observe) -> R
     }
 }
 
+/// Returns the spec with which an existing testnet resumes for a file.
+pub fn resumed(wanted: &Testnet, existing: &Testnet) -> Result<Testnet, Usage> {
+    let testnet = wanted.clone().inheriting(existing);
+    Ok(Testnet { in_images: choice::for_existing(&testnet, existing)?, ..testnet })
+}
+
 /// Returns the spec from which a testnet would resume. It takes no lock, because that would block the commands of
 /// all testnets while an image is pulled. Errors are reported later, under the lock.
-pub fn stopped_spec(name: &str) -> Option<Testnet> {
+fn stopped_spec(name: &str) -> Option<Testnet> {
     kept_spec(&TestnetDir::of(name).ok().filter(directory::has_kept_data)?).ok()
 }
 
@@ -121,7 +125,7 @@ pub async fn resume(name: &str) -> Result<Start> {
         let (lock, kept) = lock_stopped(&dir).await?;
         // Other commands must not wait while an image is pulled.
         drop(lock);
-        let testnet = Testnet { in_images: choice::for_stopped(&kept, &kept)?, ..kept.clone() };
+        let testnet = Testnet { in_images: choice::for_unchanged(&kept)?, ..kept.clone() };
         check(&testnet).await?;
         let pins = images::prepare_resume(&dir, &testnet).await?;
         let (lock, latest) = lock_stopped(&dir).await?;
@@ -246,7 +250,7 @@ impl Start {
         std::fs::write(dir.spec_file(), spec)
             .with_context(|| format!("cannot write {}", dir.spec_file().display()))?;
         self.observe.write(&dir)?;
-        self.pins.iter().try_for_each(|pins| pins.store(&dir))?;
+        self.pins.iter().try_for_each(|pins| pins.store(&dir).and_then(|()| needed::register(pins)))?;
         for socket in [dir.control_socket(), dir.exec_socket()] {
             match std::fs::remove_file(&socket) {
                 Err(error) if error.kind() != ErrorKind::NotFound => {

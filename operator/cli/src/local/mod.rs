@@ -35,6 +35,7 @@ use netsplit_supervisor::{CeremonyCache, options::Observe};
 use tonic::{Response, Streaming};
 
 use self::client::Client;
+pub use self::directory::has_kept_data;
 use crate::targets::{
     DoctorEntry, Found, Handle, Launched, Links, LogEntry, Logged, Page, RequestedExperiment, Target,
     Updates, stays_down,
@@ -161,13 +162,7 @@ impl Target for Local {
     }
 
     async fn take_down(&self, name: &str, keep_data: bool) -> Result<()> {
-        down::take_down(&TestnetDir::of(name)?, keep_data).await?;
-        if launch::stopped_spec(name).is_some_and(|kept| kept.in_images) {
-            eprintln!(
-                "note: only the nodes' folders are kept, and not what they wrote elsewhere in their images"
-            );
-        }
-        Ok(())
+        down::take_down(&TestnetDir::of(name)?, keep_data).await
     }
 
     async fn logged(&self, testnet: &str) -> Result<Logged> {
@@ -241,7 +236,7 @@ impl Supervised {
             state.experiment
         );
         // An image that cannot be used must not cost the user a running testnet.
-        let resumed = wanted.clone().inheriting(&self.current_spec().await?);
+        let resumed = launch::resumed(wanted, &self.current_spec().await?)?;
         netsplit_spec::fits(netsplit_spec::Place::local(&resumed), &resumed, None)
             .map_err(|problems| Usage(problems.to_string()))?;
         images::prepare_resume(&self.dir, &resumed).await?;
@@ -253,6 +248,9 @@ impl Supervised {
         restarted.wait_for_start(true).await?;
         let state = answered(restarted.client.get_testnet(GetTestnetRequest {}).await)?;
         anyhow::ensure!(state.state != "failed", "testnet `{name}` cannot start: {}", state.problem);
+        for moved in self.moved_addresses()? {
+            eprintln!("warning: {moved}");
+        }
         Ok(())
     }
 }
@@ -283,6 +281,10 @@ impl Handle for Supervised {
 
     fn observed(&self) -> Result<Observe> {
         Observe::read(&self.dir)
+    }
+
+    fn moved_addresses(&self) -> Result<Vec<String>> {
+        netsplit_supervisor::moved_addresses(&self.dir)
     }
 
     async fn page(&self) -> Result<Page> {

@@ -2,8 +2,8 @@
 
 use super::{Address, Message};
 
-/// A gas limit that suffices for each of these messages.
-pub const GAS: u64 = 200_000;
+/// A gas limit that suffices for each of these messages, also with the prices of new state from the Amsterdam fork on.
+pub const GAS: u64 = 500_000;
 
 const STOP: u8 = 0x00;
 const CALLER: u8 = 0x33;

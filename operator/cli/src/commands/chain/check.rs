@@ -27,7 +27,7 @@ use super::{listeners, metrics, network, transactions};
 use crate::{
     chains,
     cli::ChainCheckArgs,
-    commands::{start, start_timeout::StartTimeout},
+    commands::{apply, start, start_timeout::StartTimeout},
     documents,
     images::choice,
     problem::{ChainFailed, Usage},
@@ -86,7 +86,7 @@ pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
     testnet.load = None;
     // These calls may need the load, or remove the blocks that the check reads.
     testnet.background.clear();
-    let testnet = choice::for_new(testnet, &[], target.kind())?;
+    let testnet = choice::for_new(testnet, target.kind())?;
     choice::warn(&testnet, target.kind());
     let plan = plan_testnet(&testnet);
     let steps: Arc<Mutex<Vec<Step>>> = Arc::default();
@@ -98,6 +98,7 @@ pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
     let start_timeout = start::start_timeout(target, &testnet, args.timeout);
 
     let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
+    interrupt.unless_signalled(apply::ensure_no_namesake(target, &testnet.name)).await??;
     let mut launched = target.launch(&testnet, true, &interrupt).await?;
     let mut trial = Trial { target, plan, chain, declaration, start_timeout, found: Findings::default() };
     let tried = interrupt.unless_signalled(trial.run(&mut launched)).await;

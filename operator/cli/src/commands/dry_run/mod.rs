@@ -16,7 +16,7 @@ use super::{
     request::{self, Request, Selection},
     suite::plan::{Job, Plan},
 };
-use crate::{cli::RunArgs, output, targets::Target};
+use crate::{cli::RunArgs, images::choice, output, targets::Target};
 
 /// The planned course of a run.
 struct Preview<'a> {
@@ -34,7 +34,11 @@ pub async fn run(target: Option<&dyn Target>, args: &RunArgs) -> Result<()> {
                 Some(target) => apply::for_dry_run(target, &request).await?,
                 None => None,
             };
-            let testnet = running.map_or_else(|| request.find_testnet(), Ok)?;
+            let testnet = match (running, target) {
+                (Some(running), _) => running,
+                (None, Some(target)) => choice::for_new(request.find_testnet()?, target.kind())?,
+                (None, None) => request.find_testnet()?,
+            };
             show(&request, &testnet, args.json)
         }
         Selection::Suite(files) => {

@@ -3,7 +3,7 @@
 
 pub mod plan;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use netsplit_plan::experiment::ExitCode;
@@ -32,7 +32,7 @@ pub async fn run(target: &dyn Target, args: &RunArgs, files: Files) -> Result<Ex
     let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
     let members = jobs.iter().map(member).collect();
     let suite = Suite::new(members, args.repeats(), netsplit_engine::unix_ms());
-    let mut runner = Runner { target, args, interrupt: &interrupt, suite };
+    let mut runner = Runner { target, args, interrupt: &interrupt, suite, other_reports: Vec::new() };
     if let Some(dir) = &args.report {
         runner.suite.write(dir).map_err(|error| Usage(format!("{error:#}")))?;
     }
@@ -71,6 +71,8 @@ struct Runner<'a> {
     args: &'a RunArgs,
     interrupt: &'a Interrupt,
     suite: Suite,
+    /// The reports that are not part of the suite's report.
+    other_reports: Vec<(Turn, PathBuf)>,
 }
 
 impl Runner<'_> {
@@ -117,16 +119,18 @@ impl Runner<'_> {
         };
         let asked = &job.request.asked;
         let run = Run::new(self.target, asked, options, self.interrupt);
-        let Finished { outcome, has_report, .. } = match &job.source {
+        let Finished { outcome, has_report, other_report, .. } = match &job.source {
             TestnetSource::New => run.on_new(&job.testnet).await?,
-            TestnetSource::Running(given) => {
+            TestnetSource::Running(definition) => {
                 let found =
-                    apply::for_suite_run(self.target, &job.request, given.as_deref(), self.interrupt).await?;
+                    apply::for_suite_run(self.target, &job.request, definition.as_deref(), self.interrupt)
+                        .await?;
                 run.on_running(&found).await?
             }
         };
-        let about =
-            About::of(&self.target.command(), outcome.started_ms, &asked.experiment, Some(&job.testnet))?;
+        self.other_reports.extend(other_report.map(|dir| (turn, dir)));
+        let program = run::command_to_repeat(self.target, &asked.experiment, Some(&job.testnet));
+        let about = About::of(&program, outcome.started_ms, &asked.experiment, Some(&job.testnet))?;
         self.suite.record(turn, &outcome, &about, has_report)
     }
 
@@ -145,7 +149,13 @@ impl Runner<'_> {
         if let Some(dir) = self.write_report() {
             eprintln!("\nreport of the suite: {}", dir.join(suite::INDEX).display());
         }
-        run::print_result(self.args.json, &self.suite.json(), &self.suite.summary());
+        let mut json = self.suite.json();
+        for (turn, dir) in &self.other_reports {
+            eprintln!("report of {}: {}", self.suite.name(*turn), dir.join("report.html").display());
+            json["experiments"][turn.member]["runs"][turn.repeat]["report"] =
+                dir.display().to_string().into();
+        }
+        run::print_result(self.args.json, &json, &self.suite.summary());
         self.suite.tally().exit_code()
     }
 }

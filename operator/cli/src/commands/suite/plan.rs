@@ -1,17 +1,16 @@
 //! Finds the testnet of each experiment in a suite, and collects all problems before the first run starts.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use anyhow::Result;
-use netsplit_engine::changes::{self, Takes};
 use netsplit_spec::{Origin, Testnet};
 
 use crate::{
     checks,
     cli::RunArgs,
     commands::{
-        apply,
-        request::{Described, Files, Located, Named, Request},
+        apply::{self, Definition},
+        request::{Files, Located, Named, Request},
     },
     images::{self, Need, choice},
     overrides,
@@ -32,8 +31,8 @@ pub struct Job {
 /// experiment never picks up a testnet that another experiment started.
 pub enum TestnetSource {
     New,
-    /// A testnet that a user has started. If a file defines it, that file is applied first.
-    Running(Option<Box<Described>>),
+    /// A testnet that a user has started. A file may define it.
+    Running(Option<Box<Definition>>),
 }
 
 /// The problems of a suite, in the order in which they were found. Duplicates are omitted, because many
@@ -97,9 +96,11 @@ impl Plan {
             if let Some((target, found)) = target.zip(running.as_ref()) {
                 problems.note(apply::ensure_same_images(target, found).await);
             }
-            let job = match running {
-                Some(found) => Job::on_running(request, &found, args).await,
-                None => Job::on_new(request, &files.testnets),
+            let job = match target.zip(running) {
+                Some((target, found)) => {
+                    Job::on_running(request, &files.testnets, target, &found, args).await
+                }
+                None => Job::on_new(request, &files.testnets, target),
             };
             let Some(job) = problems.note(job) else { continue };
             problems.note(job.request.validate(&job.testnet));
@@ -118,15 +119,24 @@ impl Plan {
 
     /// Adds the problems for which the target would reject a launch, such as a missing program.
     pub async fn check(&mut self, target: &dyn Target, args: &RunArgs) {
-        self.choose_images(target);
+        let mut running = BTreeSet::new();
         // Skip the experiments that are invalid for their testnet, which have already been reported.
         for job in self.jobs.iter().filter(|job| job.request.validate(&job.testnet).is_ok()) {
             let experiment = &job.request.asked.experiment;
             let is_sound =
                 self.problems.note(checks::ensure(experiment, &job.testnet, target.kind())).is_some();
-            // A running testnet has its own pins, which are used when its turn comes.
-            if is_sound && matches!(job.source, TestnetSource::New) {
-                self.problems.note(images::prepare(&job.testnet, Need::Upgrades(experiment), None).await);
+            match job.source {
+                TestnetSource::New if is_sound => {
+                    self.problems.note(images::prepare(&job.testnet, Need::Upgrades(experiment), None).await);
+                }
+                // Later experiments are checked in their turn, because an upgrade may change what the nodes run.
+                TestnetSource::Running(_) if is_sound && running.insert(&job.testnet.name) => {
+                    if let Some(found) = self.problems.note(target.get(&job.testnet.name).await).flatten() {
+                        self.problems
+                            .note(apply::ensure_same_software(&found, &job.testnet, experiment).await);
+                    }
+                }
+                _ => {}
             }
         }
         let mut seen: Vec<&Testnet> = Vec::new();
@@ -144,32 +154,24 @@ impl Plan {
             }
         }
     }
-
-    /// Decides whether each new testnet runs in its images. The decision is the same for all of its experiments.
-    fn choose_images(&mut self, target: &dyn Target) {
-        let mut by_definition: BTreeMap<(String, String), Vec<&mut Job>> = BTreeMap::new();
-        for job in self.jobs.iter_mut().filter(|job| matches!(job.source, TestnetSource::New)) {
-            let definition = (job.testnet.origin.file().to_owned(), job.testnet.name.clone());
-            by_definition.entry(definition).or_default().push(job);
-        }
-        for jobs in by_definition.into_values() {
-            let experiments: Vec<_> = jobs.iter().map(|job| &job.request.asked.experiment).collect();
-            let chosen =
-                self.problems.note(choice::for_new(jobs[0].testnet.clone(), &experiments, target.kind()));
-            for job in jobs {
-                job.testnet.in_images = chosen.as_ref().is_some_and(|chosen| chosen.in_images);
-            }
-        }
-    }
 }
 
 impl Job {
-    fn on_new(request: Request, named: &[Named]) -> Result<Self> {
-        let Located { testnet, note } = request.locate(named)?;
+    fn on_new(request: Request, named: &[Named], target: Option<&dyn Target>) -> Result<Self> {
+        let Located { mut testnet, note } = request.locate(named)?;
+        if let Some(target) = target {
+            testnet = choice::for_new(testnet, target.kind())?;
+        }
         Ok(Self { request, testnet, source: TestnetSource::New, notes: note.into_iter().collect() })
     }
 
-    async fn on_running(request: Request, found: &Found, args: &RunArgs) -> Result<Self> {
+    async fn on_running(
+        request: Request,
+        named: &[Named],
+        target: &dyn Target,
+        found: &Found,
+        args: &RunArgs,
+    ) -> Result<Self> {
         let name = found.name();
         if args.repeats() > 1 {
             let why =
@@ -177,31 +179,19 @@ impl Job {
             return Err(Usage(why).into());
         }
         let current = found.handle.current_spec().await?;
-        let Some(given) = apply::given_for(&request, found).await? else {
+        let definition = Definition::find(&request, named, &current)?;
+        let given = definition.as_ref().and_then(Definition::given).cloned();
+        if given.is_none() {
             overrides::ensure_none_for(&request.overrides, name)?;
-            return Ok(Self {
-                request,
-                testnet: current,
-                source: TestnetSource::Running(None),
-                notes: Vec::new(),
-            });
-        };
-        let differences = crate::chains::differences(&current, &given.testnet)?;
-        let obstacles: Vec<_> = differences.iter().filter(|one| one.takes == Takes::Genesis).collect();
-        if !obstacles.is_empty() {
-            return Err(Usage(format!(
-                "testnet `{name}` runs already, and these changes in {} need a new \
-                 chain: {}. Take it down first",
-                given.file,
-                changes::list(obstacles)
-            ))
-            .into());
         }
-        let testnet = given.testnet.clone();
+        definition
+            .iter()
+            .try_for_each(|definition| definition.ensure_matches(&current, &target.command()))?;
+        let testnet = given.map_or_else(|| current.clone(), |given| given.inheriting(&current));
         Ok(Self {
             request,
             testnet,
-            source: TestnetSource::Running(Some(Box::new(given))),
+            source: TestnetSource::Running(definition.map(Box::new)),
             notes: Vec::new(),
         })
     }
