@@ -1,4 +1,5 @@
 # All four nodes of Litecoin Core are killed, and come back without the blocks of this young chain.
+# The run is Invalid (LossNotBounded), because no block survives.
 apiVersion: netsplit.dev/v1alpha1
 kind: Testnet
 metadata: {name: litecoin}
