@@ -57,7 +57,11 @@ pub fn a_sidecar_is_upgraded_and_restarted_alone(
     });
 
     let restart = json!({ "name": "it", "at": "0s", "for": "1s", "restart": ["v"], "process": "app" });
-    let (code, outcome) = lab.experiment(&experiment(restart, "runs"));
+    let restart = experiment(restart, "runs");
+    let refused = lab.run(&["run", &restart]);
+    assert!(refused.stderr.contains("an earlier run has upgraded v-0"), "{refused:#?}");
+    std::fs::remove_file(lab.work().join("two.yaml")).expect("the testnet's file exists");
+    let (code, outcome) = lab.experiment(&restart);
     assert!(code == exit::FAILED && outcome.words().contains("panic: closed twice"), "{}", outcome.words());
     lab.ok(&["down", "two"]);
     place.nothing_left();

@@ -84,6 +84,10 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
     lab.ok(&["stop", "mixed"]);
     lab.ok(&["start", "mixed"]);
     assert_eq!(["v-0", "v-2", "f-0"].map(runs), ["new", "old", "new"]);
+    assert_eq!(lab.json(&["status", "mixed"])["upgraded"], serde_json::json!(["v-0", "v-1", "v-3", "f-0"]));
+    let refused = lab.run(&["run", &experiment(&lab, "", "agreement")]);
+    assert_eq!(refused.code, Some(exit::USAGE), "{refused:#?}");
+    assert!(refused.stderr.contains("an earlier run has upgraded v-0, v-1, v-3"), "{refused:#?}");
 
     // The second turn finds that `v-2` already runs the requested program.
     let faults = "{at: 0, upgrade: [v-1, v-2], inTurn: 0, to: {}}";
@@ -94,11 +98,13 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
         outcome.words()
     );
     assert_eq!(runs("v-1"), "old");
+    assert_eq!(lab.json(&["status", "mixed"])["upgraded"], serde_json::json!(["v-0", "v-3", "f-0"]));
 
     let (code, outcome) =
         lab.experiment(&experiment(&lab, "{at: 0, upgrade: [v-3], to: {program: ./newer}}", "agreement"));
     assert!(code == exit::FAILED && outcome.words().contains("v-3 exited"), "{}", outcome.words());
     assert!(lab.report("report.html").contains("this store has an older format"));
+    fs::remove_file(lab.work().join("mixed.yaml")).unwrap();
     let (code, outcome) = lab.experiment(&experiment(&lab, "", "agreement"));
     assert!(
         code == exit::INVALID && outcome.words().contains("`netsplit restart v-3`"),

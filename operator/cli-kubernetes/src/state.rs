@@ -68,6 +68,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
             .iter()
             .any(|it| it.reason == crd::TestnetStatus::LATE_FOR_GENESIS),
         hangs: status.hangs.iter().cloned().map(hang).collect(),
+        upgraded: status.upgraded.clone(),
         ..State::default()
     };
     let Ok(spec) = object.running() else { return Ok(state) };

@@ -340,6 +340,18 @@ impl Session {
         history.since(nodes, from_ms)
     }
 
+    /// Returns the nodes on which an upgrade is in effect, in the order of the plan.
+    pub fn upgraded_nodes(&self) -> Vec<String> {
+        let upgraded = self.backend.upgraded_nodes();
+        self.plan
+            .nodes
+            .iter()
+            .map(|node| &node.name)
+            .filter(|name| upgraded.contains(*name))
+            .cloned()
+            .collect()
+    }
+
     /// Switches to the new chain if every node has lost the followed one. This does not happen during a run,
     /// for which the new chain means a loss of final blocks.
     async fn follow_new_chain(&self) -> Result<()> {

@@ -403,6 +403,7 @@ impl Testnet {
             is_late_for_genesis: members.session.late_for_genesis().is_some(),
             is_in_setup: members.is_in_setup.load(std::sync::atomic::Ordering::Relaxed),
             hangs,
+            upgraded: members.session.upgraded_nodes(),
             resumed_height: self.resumed.get().copied().unwrap_or_default(),
         }
     }

@@ -3,7 +3,13 @@
 mod artifacts;
 
 use std::{
-    collections::BTreeMap, fmt, io, net::IpAddr, os::fd::OwnedFd, path::PathBuf, sync::Arc, time::Duration,
+    collections::{BTreeMap, BTreeSet},
+    fmt, io,
+    net::IpAddr,
+    os::fd::OwnedFd,
+    path::PathBuf,
+    sync::Arc,
+    time::Duration,
 };
 
 use async_trait::async_trait;
@@ -387,6 +393,11 @@ pub trait Backend: Send + Sync + fmt::Debug {
     /// nodes down during the call. Their data is not touched.
     async fn upgrade(&self, _nodes: &[String], _to: &Upgrade) -> Result<(), BackendError> {
         Err(BackendError::Refused("these nodes cannot be upgraded".to_owned()))
+    }
+
+    /// Returns the nodes that an upgrade keeps from running what they are configured with.
+    fn upgraded_nodes(&self) -> BTreeSet<String> {
+        BTreeSet::new()
     }
 
     /// Offers a node [additions](netsplit_node_shim::join) for its next start without data. The caller keeps the node

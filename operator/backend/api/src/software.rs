@@ -28,6 +28,14 @@ pub struct Upgrade {
 }
 
 impl Upgrade {
+    /// Returns whether this overrides anything. A rollback does not.
+    pub fn overrides_group(&self) -> bool {
+        self.program.is_some()
+            || self.image.is_some()
+            || !self.args.is_empty()
+            || !self.environment.is_empty()
+    }
+
     /// Keeps the values of these variables out of [`Runs::options`].
     #[must_use]
     pub fn with_secrets(mut self, names: &[String]) -> Self {

@@ -429,6 +429,10 @@ impl Backend for KubernetesBackend {
         }
     }
 
+    fn upgraded_nodes(&self) -> BTreeSet<String> {
+        self.upgrades.as_ref().map_or_default(|upgrades| upgrades.upgraded_nodes())
+    }
+
     async fn offer_join(&self, node: &str, additions: Vec<u8>) -> Result<(), BackendError> {
         self.links()?.offer_join(node, additions.into())
     }

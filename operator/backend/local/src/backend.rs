@@ -515,6 +515,10 @@ impl Backend for LocalBackend {
         self.done(Request::Upgrade { nodes: whole_nodes, to: to.clone() }).await
     }
 
+    fn upgraded_nodes(&self) -> BTreeSet<String> {
+        self.software.upgraded_nodes()
+    }
+
     async fn offer_join(&self, node: &str, additions: Vec<u8>) -> Result<(), BackendError> {
         self.software.offer_join(node, &additions)
     }

@@ -43,6 +43,8 @@ struct Record {
 #[derive(Debug, Default)]
 pub(super) struct Software {
     nodes: Mutex<BTreeMap<String, Placed>>,
+    /// The stored upgrade of each node, and those of its single processes.
+    upgrades: Mutex<BTreeMap<String, (Upgrade, Vec<Upgrade>)>>,
     suspensions: Mutex<Suspensions>,
     /// The cached digests. They stay locked while a file is read, so that each file is read only once.
     digests: tokio::sync::Mutex<Digests>,
@@ -160,7 +162,9 @@ impl Software {
                 fs::remove_file(&file).map(|()| Upgrade::default())
             }
         };
-        Ok((read().map_err(io_error(format!("read {}", file.display())))?, of_processes))
+        let stored = (read().map_err(io_error(format!("read {}", file.display())))?, of_processes);
+        self.upgrades.lock().insert(node.to_owned(), stored.clone());
+        Ok(stored)
     }
 
     pub(super) fn record(&self, node: &str, to: &Upgrade) -> Result<(), BackendError> {
@@ -168,16 +172,30 @@ impl Software {
         let placed = placed.ok_or_else(|| BackendError::UnknownNode(node.to_owned()))?;
         let folder = placed.directory.join(RECORDS);
         let write = || -> io::Result<()> {
-            process_upgrades::update(&placed, Some(to))?;
+            let mut upgrades = self.upgrades.lock();
+            let (whole, of_processes) = upgrades.entry(node.to_owned()).or_default();
+            *of_processes = process_upgrades::update(&placed, Some(to))?;
             if to.process.is_some() {
                 return Ok(());
             }
+            whole.clone_from(to);
             let over = placed.configuration(MAIN_PROCESS, &placed.program);
             let text = serde_json::to_string(&Record { over, to: to.clone() })?;
             fs::create_dir_all(&folder)?;
             processes::replace(&folder, UPGRADE_FILE, &text)
         };
         write().map_err(io_error(format!("record the upgrade of {node}")))
+    }
+
+    pub(super) fn upgraded_nodes(&self) -> BTreeSet<String> {
+        let upgrades = self.upgrades.lock();
+        upgrades
+            .iter()
+            .filter(|(_, (whole, of_processes))| {
+                of_processes.iter().chain([whole]).any(Upgrade::overrides_group)
+            })
+            .map(|(node, _)| node.clone())
+            .collect()
     }
 
     pub(super) fn offer_join(&self, node: &str, additions: &[u8]) -> Result<(), BackendError> {

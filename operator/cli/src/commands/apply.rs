@@ -74,6 +74,26 @@ impl Definition {
             changes::list(&differences)
         )))
     }
+
+    /// Fails if an earlier command has left nodes upgraded, so that they no longer run what this definition says.
+    /// An experiment with upgrades of its own goes on from there, which is how an upgrade is rolled back.
+    pub fn ensure_not_upgraded(
+        &self,
+        found: &Found,
+        experiment: &Experiment,
+        command: &str,
+    ) -> Result<(), Usage> {
+        if found.state.upgraded.is_empty() || experiment.upgrades().next().is_some() {
+            return Ok(());
+        }
+        let (name, file) = (found.name(), &self.described.file);
+        Err(Usage(format!(
+            "testnet `{name}` is running, and differs from {file}: an earlier run has upgraded {}. To test the new \
+             version, name its `program` or `image` in that file and run `{command} up -f {file} -t {name}`. To go \
+             back, run an `upgrade` with `to: {{}}`, or `{command} down -t {name}`, which deletes the data",
+            netsplit_backend::first_few(&found.state.upgraded, 8)
+        )))
+    }
 }
 
 /// These changes are undone as easily as they are made, and restart no node.
@@ -88,10 +108,14 @@ pub async fn for_run(target: &dyn Target, request: &Request, interrupt: &Interru
     let current = found.handle.current_spec().await?;
     let definition = Definition::find(request, &[], &current)?;
     request.ensure_overrides_used(definition.as_ref().and_then(Definition::given))?;
+    if let Some(definition) = &definition {
+        definition.ensure_not_upgraded(&found, &request.asked.experiment, &target.command())?;
+    }
     make_ready(target, found, request, definition.as_ref(), interrupt).await.map(Some)
 }
 
-/// Does the same as [`for_run`], for a testnet that was running when its suite was checked.
+/// Does the same as [`for_run`], for a testnet that was running when its suite was checked. The upgrades of the
+/// suite's earlier experiments are accepted, because they are part of its files.
 pub async fn for_suite_run(
     target: &dyn Target,
     request: &Request,

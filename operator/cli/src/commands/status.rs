@@ -113,6 +113,9 @@ pub fn text(testnet: &Testnet, reports_peers: bool) -> String {
     out += &named_ports(&testnet.nodes);
     out += &processes::table(&testnet.nodes);
     out += &software(&testnet.nodes);
+    if !testnet.upgraded.is_empty() {
+        out.extend(["an upgrade is in effect on ", &netsplit_backend::first_few(&testnet.upgraded, 8), "\n"]);
+    }
     if !testnet.faults.is_empty() {
         let rows: Vec<Vec<String>> = testnet.faults.iter().map(fault_row).collect();
         out.push('\n');
@@ -233,6 +236,7 @@ pub fn json(testnet: &Testnet, reports_peers: bool) -> Value {
         "startedMs": testnet.started_ms,
         "experiment": (!testnet.experiment.is_empty()).then_some(&testnet.experiment),
         "nodes": testnet.nodes.iter().map(node).collect::<Vec<_>>(),
+        "upgraded": testnet.upgraded,
         "faults": testnet.faults.iter().map(fault).collect::<Vec<_>>(),
         "load": testnet.load.as_ref().map(super::load::json),
         "links": testnet.links.as_ref().map(|links| json!({ "measured": links.measured, "asAsked": links.as_asked })),

@@ -238,6 +238,7 @@ fn same_apart_from_measurements(one: &TestnetStatus, other: &TestnetStatus) -> b
         hangs: Vec::new(),
         links: None,
         software: Vec::new(),
+        upgraded: Vec::new(),
         accepted: None,
         ..status.clone()
     };
@@ -372,6 +373,7 @@ async fn look(
         problem: facts.refused.as_ref().map(Refusal::text).or_else(|| blocked.map(|trouble| trouble.message)),
         links: None,
         software: session.software(u64::MAX).into_iter().map(software_status).collect(),
+        upgraded: session.upgraded_nodes(),
         hangs,
         conditions: updated,
         accepted: object_size::for_status(&facts.accepted, facts.annotation_bytes),

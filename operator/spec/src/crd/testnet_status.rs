@@ -43,6 +43,9 @@ pub struct TestnetStatus {
     /// The software that the nodes run. Nodes that run the same software share an entry.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub software: Vec<SoftwareStatus>,
+    /// The nodes that run what an upgrade gave them, and not what their group specifies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub upgraded: Vec<String>,
     /// The conditions Accepted, Ready, Reconciling, Stalled, LinksSupported, Paused, LoadMadeWay,
     /// PodsUpToDate, ChainUpToDate and ExpressionsUsable.
     #[serde(default)]

@@ -7,7 +7,11 @@
 
 mod container;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::{
@@ -217,6 +221,15 @@ impl Upgrades {
         *self.nodes.lock() = nodes;
         self.publish()?;
         self.write_images().await
+    }
+
+    pub(super) fn upgraded_nodes(&self) -> BTreeSet<String> {
+        let nodes = self.nodes.lock();
+        nodes
+            .iter()
+            .filter(|(_, node)| node.to.overrides_group())
+            .map(|((name, _), _)| name.clone())
+            .collect()
     }
 
     /// Returns the container whose image an upgrade sets, or `None` for a process in the node's container.

@@ -125,15 +125,22 @@ impl Plan {
             let experiment = &job.request.asked.experiment;
             let is_sound =
                 self.problems.note(checks::ensure(experiment, &job.testnet, target.kind())).is_some();
-            match job.source {
+            match &job.source {
                 TestnetSource::New if is_sound => {
                     self.problems.note(images::prepare(&job.testnet, Need::Upgrades(experiment), None).await);
                 }
                 // Later experiments are checked in their turn, because an upgrade may change what the nodes run.
-                TestnetSource::Running(_) if is_sound && running.insert(&job.testnet.name) => {
+                TestnetSource::Running(definition) if is_sound && running.insert(&job.testnet.name) => {
                     if let Some(found) = self.problems.note(target.get(&job.testnet.name).await).flatten() {
                         self.problems
                             .note(apply::ensure_same_software(&found, &job.testnet, experiment).await);
+                        if let Some(definition) = definition {
+                            self.problems.note(definition.ensure_not_upgraded(
+                                &found,
+                                experiment,
+                                &target.command(),
+                            ));
+                        }
                     }
                 }
                 _ => {}
