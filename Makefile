@@ -50,9 +50,12 @@ setup-chains: ## install the third-party nodes that the tests run (litecoind, et
 setup-images: ## install what the tests of container images need (docker-registry, buildah, podman, skopeo, umoci, BusyBox, musl)
 	@scripts/setup.sh images
 
-setup-observe: ## install what the tests of metrics, dashboards and the live page need (Prometheus and Chromium; needs Node.js 26)
-	@scripts/setup.sh observe
+setup-browser: ## install what the tests of the live page need (Chromium and Playwright)
+	@scripts/setup.sh browser
 	@e2e/tools/python.sh -c ''
+
+setup-observe: setup-browser ## install what the tests of metrics and dashboards need (Prometheus; needs Node.js 26)
+	@scripts/setup.sh observe
 	@e2e/tools/node.sh --eval ''
 
 setup-bench: setup-chains setup-images ## install what the benchmarks need, except Go (for CometBFT, wasmd and geth) and Node.js (for Lodestar)
@@ -243,4 +246,4 @@ $(TOOLS)/bin/mypy: $(PIP)
 $(PIP):
 	python3 -m venv $(TOOLS)/python && mkdir -p $(TOOLS)/bin
 
-.PHONY: contracts help toolchain setup setup-cluster setup-observe setup-images setup-chains setup-bench cometbft build images push cluster-up cluster-down install setup-dist dist dist-try release allow-namespaces scripts workflows demo-build demo demo-kubernetes check fmt fmt-check lint doc walls deny typos links chart gen test test-all test-chains wasmd ethereum bitcoin test-quick sim bench soak clean
+.PHONY: contracts help toolchain setup setup-cluster setup-browser setup-observe setup-images setup-chains setup-bench cometbft build images push cluster-up cluster-down install setup-dist dist dist-try release allow-namespaces scripts workflows demo-build demo demo-kubernetes check fmt fmt-check lint doc walls deny typos links chart gen test test-all test-chains wasmd ethereum bitcoin test-quick sim bench soak clean

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that the build needs; with `cluster` those of the Kubernetes test cluster, with
-# `observe` Prometheus and a browser.
+# `observe` Prometheus, and with `browser` Chromium.
 # `chains` is for other chains' nodes, `images` for the tests and the benchmark of container images,
 # `kernels` for the soak on Debian's kernels, `dist` for the .deb, `check` for the gates.
 # Without root it prints the command to run.
@@ -47,7 +47,6 @@ for_observe() {
     need prometheus prometheus
     # From Debian 13 on it is a package of its own.
     ! apt-cache show promtool 2>/dev/null | grep -q . || need promtool promtool
-    need chromium chromium
 }
 
 # The nodes of the chains that come with netsplit.
@@ -86,12 +85,13 @@ case ${1-build} in
 build) for_build; for_rocksdb ;;
 cluster) for_cluster ;;
 observe) for_observe ;;
+browser) need chromium chromium ;;
 chains) for_chains ;;
 images) for_images ;;
 kernels) for_kernels ;;
 dist) for_dist ;;
 check) need shellcheck shellcheck ;;
-*) echo "usage: setup.sh [build|cluster|observe|chains|images|kernels|dist|check]" >&2; exit 2 ;;
+*) echo "usage: setup.sh [build|cluster|observe|browser|chains|images|kernels|dist|check]" >&2; exit 2 ;;
 esac
 [ ${#missing[@]} -eq 0 ] && exit 0
 

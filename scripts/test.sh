@@ -31,7 +31,7 @@ done
 
 # Installs the programs that some tests need. If that fails, those tests fail with the reason and all others run.
 install_programs() {
-    local part parts=(setup-cluster setup-chains) code=0
+    local part parts=(setup-cluster setup-chains setup-browser) code=0
     [ "$tier" != all ] || parts+=(setup-observe setup-images setup-dist cometbft)
     for part in "${parts[@]}"; do
         make --no-print-directory "$part" && continue

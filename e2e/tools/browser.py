@@ -9,7 +9,7 @@ from playwright.sync_api import expect, sync_playwright
 @contextmanager
 def chromium():
     program = shutil.which("chromium")
-    assert program, "chromium is not on the PATH: `make setup-observe` installs it"
+    assert program, "chromium is not on the PATH: `make setup-browser` installs it"
     expect.set_options(timeout=30_000)
     with sync_playwright() as playwright:
         flags = ["--disable-gpu", "--disable-quic", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]

@@ -23,6 +23,7 @@ mod lifecycle;
 mod links;
 mod machine;
 mod node_faults;
+mod page;
 mod peers;
 mod ports;
 mod real_chains;

@@ -1,10 +1,13 @@
 //! Derives events from the differences between two successive observations of a testnet. This module does no
 //! I/O.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+};
 
 use netsplit_engine::RunView;
-use netsplit_plan::experiment::{Phase, TimelineKind};
+use netsplit_plan::experiment::{Phase, PowerLoss, TimelineKind};
 
 use crate::{
     read::short_list,
@@ -18,6 +21,7 @@ pub(crate) struct Observation {
     pub chain: Chain,
     pub nodes: Vec<Node>,
     pub faults: Vec<Fault>,
+    pub power_losses: Vec<Arc<PowerLoss>>,
     pub run: Option<RunView>,
 }
 
@@ -34,6 +38,7 @@ impl EventLog {
         let last = &self.last;
         let news = [
             of_faults(&last.faults, &now.faults),
+            of_power_losses(&last.power_losses, &now.power_losses),
             of_nodes(layout, &last.nodes, &now.nodes),
             of_chain(&last.chain, &now.chain).into_iter().collect(),
             now.run.as_ref().map_or_default(|run| of_run(last.run.as_ref(), run)),
@@ -56,6 +61,18 @@ fn of_faults(last: &[Fault], now: &[Fault]) -> News {
     let tone = |fault: &Fault| if fault.state == "violated" { Tone::Bad } else { Tone::Fault };
     let changed = changed.map(|fault| (tone(fault), format!("{}: {}", fault.state, fault.title)));
     ended.map(|fault| (Tone::Good, format!("healed: {}", fault.title))).chain(changed).collect()
+}
+
+fn of_power_losses(last: &[Arc<PowerLoss>], now: &[Arc<PowerLoss>]) -> News {
+    let known: BTreeSet<_> = last.iter().map(|loss| (&loss.fault, &loss.node)).collect();
+    let describe = |loss: &Arc<PowerLoss>| {
+        let files: Vec<String> = loss.lost.iter().map(ToString::to_string).collect();
+        (
+            Tone::Fault,
+            if files.is_empty() { loss.to_string() } else { format!("{loss}: {}", short_list(&files)) },
+        )
+    };
+    now.iter().filter(|loss| !known.contains(&(&loss.fault, &loss.node))).map(describe).collect()
 }
 
 /// Returns the events for the nodes whose state has changed. Nodes that change together share one event.
@@ -110,7 +127,28 @@ fn of_run(last: Option<&RunView>, run: &RunView) -> News {
 
 #[cfg(test)]
 mod tests {
+    use netsplit_plan::experiment::{LostFile, LostKind};
+
     use super::*;
+
+    #[test]
+    fn a_power_loss_is_one_event_that_names_its_files() {
+        let loss = Arc::new(PowerLoss {
+            fault: "off".to_owned(),
+            node: "v-0".to_owned(),
+            renames: netsplit_spec::Renames::Journal,
+            torn_seed: None,
+            files: 1,
+            bytes: 9,
+            lost: vec![LostFile { path: "data/wal".to_owned(), what: LostKind::Bytes, bytes: 9, from: None }],
+        });
+        let mut log = EventLog::default();
+        for power_losses in [vec![Arc::clone(&loss)], vec![loss], Vec::new()] {
+            log.see(&[], Observation { power_losses, ..Observation::default() });
+        }
+        let [event] = &log.events()[..] else { panic!("{log:?}") };
+        assert!(event.text.ends_with("in 1 file (renames: journal): 9 bytes of data/wal"), "{event:?}");
+    }
 
     #[test]
     fn a_hundred_nodes_that_go_down_are_one_event_and_the_log_is_bounded() {

@@ -22,6 +22,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(400);
 const SAMPLE_PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(40));
 /// How long sampling continues after the last snapshot.
 const VIEWER_GONE: Duration = Duration::from_secs(3);
+/// How long the end of a testnet waits for its viewers to take their last snapshot.
+const LAST_SNAPSHOT: Duration = Duration::from_secs(1);
 
 /// Records a testnet's events until it is dropped. It asks the nodes for their resource usage and files only
 /// while someone is taking snapshots.
@@ -33,6 +35,7 @@ pub struct Monitor {
     usage: watch::Receiver<Vec<Option<Usage>>>,
     files: watch::Receiver<Vec<HeldFile>>,
     viewed: Arc<Notify>,
+    has_ended: watch::Sender<bool>,
     _tasks: JoinSet<()>,
 }
 
@@ -46,7 +49,29 @@ impl Monitor {
         let mut tasks = JoinSet::new();
         tasks.spawn(record_events(Arc::clone(&session), layout.clone(), record));
         tasks.spawn(sample_usage(Arc::clone(&session), Arc::clone(&viewed), publish, share));
-        Arc::new(Self { session, layout, log, usage, files, viewed, _tasks: tasks })
+        Arc::new(Self {
+            session,
+            layout,
+            log,
+            usage,
+            files,
+            viewed,
+            has_ended: watch::Sender::new(false),
+            _tasks: tasks,
+        })
+    }
+
+    /// Tells a viewer when the testnet ends. The viewer then takes a last snapshot, and drops the receiver.
+    pub fn watch_end(&self) -> watch::Receiver<bool> {
+        self.has_ended.subscribe()
+    }
+
+    /// Announces the end of the testnet, and returns once no viewer is left.
+    pub async fn end(&self) {
+        self.has_ended.send_replace(true);
+        if timeout(LAST_SNAPSHOT, self.has_ended.closed()).await.is_err() {
+            tracing::debug!("a viewer has not taken the last snapshot");
+        }
     }
 
     /// Returns the part of a snapshot that changes with every block.
@@ -64,11 +89,13 @@ impl Monitor {
 
     pub async fn snapshot(&self) -> Snapshot {
         self.viewed.notify_one();
-        let session = &self.session;
+        let (session, has_ended) = (&self.session, *self.has_ended.borrow());
         let nodes = read::nodes(session).await;
         let faults = read::active_faults(session);
         Snapshot {
             name: session.plan.name.clone(),
+            has_ended,
+            has_explorer: session.extras.explorer.is_some(),
             layout: read::with_sessions(session, self.layout.clone()),
             chain: self.chain(),
             nodes,
@@ -90,6 +117,7 @@ async fn record_events(session: Arc<Session>, layout: Vec<Place>, log: watch::Se
             nodes: read::nodes(&session).await,
             chain: read::chain(&session),
             faults: read::active_faults(&session).iter().map(|fault| read::fault(&session, fault)).collect(),
+            power_losses: read::power_losses(&session),
             run: session.last_run(),
         };
         log.send_modify(|log| log.see(&layout, observation));

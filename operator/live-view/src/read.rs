@@ -1,16 +1,17 @@
 //! Builds the parts of a snapshot from a session. None of these functions waits for a backend or iterates
 //! over all links.
 
-use std::{collections::HashMap, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use netsplit_backend::{NodeState as Process, NodeStatus};
 use netsplit_engine::{RunView, Session, faults, unix_ms};
 use netsplit_observe::{ChainBlock, ChainView, NodeView};
-use netsplit_plan::{Effect, PlannedFault, PlannedNode, TestnetPlan};
+use netsplit_plan::{Effect, PlannedFault, PlannedNode, TestnetPlan, experiment as judge};
 
 use crate::branches;
 use crate::snapshot::{
-    Block, Branch, Chain, Experiment, Fault, Health, LinkSet, Links, Node, NodeState, Place, Quality, Span,
+    Block, Branch, Chain, Expectation, Experiment, Fault, Health, LinkSet, Links, Node, NodeState, Outcome,
+    Place, Quality, Span, Verdict,
 };
 
 const BLOCKS_SHOWN: usize = 12;
@@ -142,6 +143,11 @@ pub(crate) fn active_faults(session: &Session) -> Vec<faults::Fault> {
     session.faults.watch().borrow().iter().filter(|fault| fault.healed_at_ms.is_none()).cloned().collect()
 }
 
+/// Returns what each power loss took back, also after its heal.
+pub(crate) fn power_losses(session: &Session) -> Vec<Arc<judge::PowerLoss>> {
+    session.faults.watch().borrow().iter().flat_map(faults::Fault::power_losses).cloned().collect()
+}
+
 pub(crate) fn fault(session: &Session, fault: &faults::Fault) -> Fault {
     let by_index = session.faults.book().cuts([fault.effect.kind().link_sets()].into_iter());
     let link_sets = by_index.into_iter().flat_map(|links| links.link_sets);
@@ -183,5 +189,27 @@ pub(crate) fn experiment(run: RunView) -> Experiment {
         to_ms: zero_ms + fault.heals_at_ms(),
     };
     let faults = run.faults.iter().map(span).collect();
-    Experiment { name: run.name, phase: run.phase, started_ms: run.started_ms, faults, verdict: run.verdict }
+    let (phase, verdict) = (run.phase.as_str().to_owned(), run.verdict.as_ref().map(verdict));
+    Experiment { name: run.name, phase, started_ms: run.started_ms, faults, verdict }
+}
+
+fn verdict(verdict: &judge::Verdict) -> Verdict {
+    let expectation = |result: &judge::ExpectationResult| Expectation {
+        text: result.text.clone(),
+        outcome: match result.outcome {
+            judge::Outcome::Passed => Outcome::Passed,
+            judge::Outcome::Failed => Outcome::Failed,
+            judge::Outcome::Invalid => Outcome::Invalid,
+            judge::Outcome::NotJudged => Outcome::NotJudged,
+        },
+        detail: result.detail.clone(),
+        measured_ms: result.measured_ms,
+    };
+    Verdict {
+        phase: verdict.phase.as_str().to_owned(),
+        expectations: verdict.expectations.iter().map(expectation).collect(),
+        reasons: verdict.problems.iter().map(|problem| problem.text.clone()).collect(),
+        reason_codes: verdict.problems.iter().map(|problem| problem.reason.to_string()).collect(),
+        lasted_ms: verdict.lasted_ms,
+    }
 }

@@ -3,18 +3,22 @@
 //!
 //! The data is divided into parts that change at different rates, so that a stream has to resend only a few
 //! of them. The keys are public, because `netsplit top --json` prints them. You may add keys, but never
-//! rename one.
+//! rename one. No type of the judge appears here, so that a change in its stored form cannot reach the page.
 
 use netsplit_engine::links::OffLink;
-use netsplit_plan::{
-    NodeIndex,
-    experiment::{Phase, Verdict},
-};
+use netsplit_plan::NodeIndex;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Snapshot {
     pub name: String,
+    /// Whether the testnet is shutting down, so that no snapshot follows this one.
+    #[serde(default)]
+    pub has_ended: bool,
+    /// Whether the chain's blocks and accounts can be looked up.
+    #[serde(default)]
+    pub has_explorer: bool,
     pub layout: Vec<Place>,
     pub chain: Chain,
     pub nodes: Vec<Node>,
@@ -184,8 +188,7 @@ pub struct Fault {
     pub quality: Option<Quality>,
 }
 
-/// The links from each node of one list to each node of another. The judge's own type is stored in a compact form,
-/// which the page does not read.
+/// The links from each node of one list to each node of another.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkSet {
     pub from: Vec<NodeIndex>,
@@ -196,10 +199,41 @@ pub struct LinkSet {
 #[serde(rename_all = "camelCase")]
 pub struct Experiment {
     pub name: String,
-    pub phase: Phase,
+    /// The phase, such as `Running` or `Passed`.
+    pub phase: String,
     pub started_ms: u64,
     pub faults: Vec<Span>,
     pub verdict: Option<Verdict>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Verdict {
+    pub phase: String,
+    pub expectations: Vec<Expectation>,
+    /// Why the run did not pass, as sentences.
+    pub reasons: Vec<String>,
+    /// The code of each reason.
+    #[serde(default)]
+    pub reason_codes: Vec<String>,
+    pub lasted_ms: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Expectation {
+    pub text: String,
+    pub outcome: Outcome,
+    pub detail: String,
+    pub measured_ms: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Outcome {
+    Passed,
+    Failed,
+    Invalid,
+    NotJudged,
 }
 
 /// The planned time of a fault.

@@ -88,6 +88,7 @@ pub fn run(root: &Path, catalog: Catalog) -> LocalBoxFuture<'_, Result<()>> {
             () = shutdown.asked() => {}
         }
         metrics_stack::targets::remove(&testnet.dir);
+        testnet.members().monitor.end().await;
         let stopped = testnet.stop().await;
         if let Some(prometheus) = prometheus {
             prometheus.stop().await?;

@@ -1,6 +1,6 @@
 // The actions for the selected nodes, and the requests that perform them.
 
-import { $, setAttribute, setText } from "./dom.js";
+import { $, ask, setAttribute, setText } from "./dom.js";
 import { linksOf } from "./links.js";
 
 const READ_ONLY = "This page is read-only. To make changes, open the address that `netsplit page` prints.";
@@ -77,13 +77,12 @@ export async function act(address, action, testnet, selected) {
   report("Waiting for the proof…", "plain");
   showRecipe({});
   try {
-    const answer = await fetch(`${address}/actions`, {
+    const recipe = await ask(`${address}/actions`, {
       method: "POST",
       headers: { authorization: `Bearer ${token()}`, "content-type": "application/json" },
       body: JSON.stringify(request(action, testnet, selected)),
     }).finally(() => (isBusy = false));
-    if (!answer.ok) throw new Error(await answer.text());
-    showRecipe(await answer.json());
+    showRecipe(recipe);
     report(DONE[action] ?? "The fault is proven. To repeat it:", "good");
     return true;
   } catch (error) {

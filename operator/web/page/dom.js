@@ -1,6 +1,16 @@
 // Helpers that change the document only where it differs. This preserves the focus, the selected text and a
 // screen reader's position.
 
+/** What to say if a request gets no response. The browser's own words are "Failed to fetch". */
+const NO_ANSWER = "The testnet does not answer. It may have shut down.";
+
+/** Returns the JSON of a response. Throws an error with a message for the user. */
+export async function ask(address, options) {
+  const answer = await fetch(address, options).catch((cause) => Promise.reject(new Error(NO_ANSWER, { cause })));
+  if (!answer.ok) throw new Error(await answer.text());
+  return answer.json();
+}
+
 export const $ = (id) => document.getElementById(id);
 
 export function element(tag, ...children) {

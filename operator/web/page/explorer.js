@@ -1,10 +1,18 @@
 // Shows blocks, transactions, accounts and contracts. The data is the `Found` type in
 // operator/chains/builtin/src/wallet.
 
-import { $, element } from "./dom.js";
+import { $, ask, element } from "./dom.js";
 
 const KEY = /\b(ns1\w{59}|[0-9a-f]{64})\b/;
+const IDS_KEPT = 10_000;
+/** The heights of the blocks that the page has shown, by their IDs as it has shown them. Nodes cannot look these up. */
+const heights = new Map();
 let wanted;
+
+export function noteBlocks(blocks) {
+  for (const { id, height } of blocks) heights.set(id, height);
+  for (const id of heights.keys().take(Math.max(0, heights.size - IDS_KEPT))) heights.delete(id);
+}
 
 function link(key) {
   const button = element("button", key.length > 20 ? `${key.slice(0, 12)}…` : `#${key}`);
@@ -33,7 +41,7 @@ const ROWS = {
     [isContract ? "Contract" : "Account", address], ["Has sent", nextNonce], ...balances.map(({ text }) => ["Holds", text]),
     ...events.map((event) => [link(event.height), linked(call(event))]),
   ],
-  token: ({ name, supply, decimals, minter }) => [["Token", name], ["Supply", supply.text], ["Decimals", decimals], ["Minter", linked(minter)]],
+  token: ({ name, supply, decimals, minter }) => [["Token", name], ["Supply", supply?.text], ["Decimals", decimals], ["Minter", linked(minter)]],
   offer: ({ left, price, seller, expiresMs }) => [["Offer", `${left.text} for ${price.text}`], ["Seller", link(seller)], ["Expires", time(expiresMs)]],
   lock: ({ amount, from, to, state, expiresMs }) => [["Lock", linked(`${amount.text} from ${from} for ${to}`)], ["State", state], ["Expires", time(expiresMs)]],
 };
@@ -51,10 +59,13 @@ export function drawLastBlocks({ blocks }) {
 }
 
 export async function lookUp(address, key) {
-  if (!address || !key) return;
+  if (!address || !key || $("explorer").hidden) return;
   wanted = $("key").value = key;
-  const rows = await fetch(`${address}/chain/${encodeURIComponent(key)}`)
-    .then(async (answer) => (answer.ok ? answer.json() : Promise.reject(new Error(await answer.text()))))
-    .then((found) => ROWS[found.kind](found), (error) => [["Not shown", error.message]]);
+  const rowsOf = (found) => {
+    if (found.kind === "block") noteBlocks([found]);
+    return ROWS[found.kind](found);
+  };
+  const rows = await ask(`${address}/chain/${encodeURIComponent(heights.get(key) ?? key.replace(/^#(?=\d)/, ""))}`)
+    .then(rowsOf, (error) => [["Not shown", error.message]]);
   if (wanted === key) draw(rows);
 }

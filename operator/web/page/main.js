@@ -2,7 +2,7 @@
 
 import { act, copy, drawSelection, takeToken } from "./actions.js";
 import { $, setText } from "./dom.js";
-import { drawLastBlocks, lookUp } from "./explorer.js";
+import { drawLastBlocks, lookUp, noteBlocks } from "./explorer.js";
 import { drawNetwork, drawNodes, onNodeClick } from "./graph.js";
 import * as panels from "./panels.js";
 
@@ -12,9 +12,11 @@ const RETRY_MS = 1000;
  * two messages per second.
  */
 const SILENT_MS = 5000;
+/** How long a hidden tab keeps its stream while there is no verdict to wait for. */
+const HIDDEN_MS = 10_000;
 
 const selected = new Set();
-let testnet, address, stream, timer;
+let testnet, address, stream, timer, neededAt;
 
 function drawUpdate(changed) {
   // Nodes are selected by index, and an index may refer to a different node in a new layout.
@@ -23,6 +25,9 @@ function drawUpdate(changed) {
   testnet = { ...testnet, ...changed };
   const states = panels.statesOf(testnet);
   panels.drawChain(testnet, states);
+  if (testnet.hasEnded) panels.drawEnd(testnet);
+  $("explorer").hidden = !testnet.hasExplorer;
+  noteBlocks(testnet.chain.blocks);
   panels.drawBranches(testnet);
   panels.drawFaults(testnet);
   panels.drawExperiment(testnet);
@@ -57,7 +62,7 @@ function after(ms, action) {
 
 function lose(why = "The testnet does not answer. Trying again…") {
   stream?.close();
-  panels.drawHealth("offline", why);
+  if (!testnet?.hasEnded) panels.drawHealth("offline", why);
   after(RETRY_MS, connect);
 }
 
@@ -78,16 +83,24 @@ async function connect() {
 
 function follow() {
   stream?.close();
-  clearTimeout(timer);
-  // A browser allows only six connections to one server, so a hidden tab closes its connection.
-  if (document.hidden) return setText(document.querySelector("title"), $("name").textContent);
+  neededAt = Date.now();
   stream = new EventSource(`${address}/stream`);
   after(SILENT_MS, lose);
   stream.onerror = () => lose();
   stream.onmessage = ({ data }) => {
     after(SILENT_MS, lose);
     drawUpdate(JSON.parse(data));
+    const { chain, experiment, hasEnded } = testnet;
+    if (!document.hidden || hasEnded || chain.health === "starting" || experiment?.verdict === null) neededAt = Date.now();
+    if (Date.now() - neededAt > HIDDEN_MS) rest();
   };
+}
+
+/** Closes the stream of a hidden tab, because a browser allows only six connections to one server. */
+function rest() {
+  stream.close();
+  clearTimeout(timer);
+  setText(document.querySelector("title"), $("name").textContent);
 }
 
 const prefersDark = matchMedia("(prefers-color-scheme: dark)");
@@ -120,7 +133,7 @@ $("last-blocks").onclick = () => testnet && drawLastBlocks(testnet.chain);
 $("key").onkeydown = ({ key, target }) => key === "Enter" && lookUp(address, target.value.trim());
 addEventListener("click", ({ target }) => lookUp(address, target.closest("[data-key]")?.dataset.key));
 addEventListener("hashchange", takeToken);
-document.addEventListener("visibilitychange", () => address && follow());
+document.addEventListener("visibilitychange", () => address && !document.hidden && follow());
 
 takeToken();
 connect();

@@ -2,12 +2,13 @@
 
 import { $, setAttribute, setList, setText } from "./dom.js";
 
-const HEALTH = { starting: "Starting", live: "Live", branched: "Branched", stalled: "Stalled", forked: "Forked", offline: "Not connected" };
+const HEALTH = { starting: "Starting", live: "Live", branched: "Branched", stalled: "Stalled", forked: "Forked", ended: "Shut down", offline: "Not connected" };
 const TONES = {
   running: "good", behind: "fault", paused: "fault", down: "bad", silent: "bad",
   proven: "fault", violated: "bad",
   Passed: "good", Failed: "bad", Invalid: "fault", Aborted: "fault",
 };
+const OUTCOMES = { NotJudged: "Not judged" };
 /** A node counts as behind if it is missing a block that has been final for this long. */
 const BEHIND_MS = 2000;
 /** The time that the timeline shows after the last fault. */
@@ -28,16 +29,26 @@ export function statesOf({ nodes, chain }) {
   return nodes.map(({ state }, node) => (state === "running" && chain.heights[node] < due ? "behind" : state));
 }
 
-export function drawHealth(health, detail) {
+export function drawHealth(health, detail, headline = HEALTH[health]) {
   setAttribute(document.body, "data-health", health);
-  setText($("health"), HEALTH[health]);
+  setAttribute(document.body, "data-verdict", TONES[headline] ?? "");
+  setText($("health"), headline);
   setText($("health-detail"), detail);
-  setText(document.querySelector("title"), `${HEALTH[health]} · ${$("name").textContent || "netsplit"}`);
+  setText(document.querySelector("title"), `${headline} · ${$("name").textContent || "netsplit"}`);
 }
 
-export function drawChain({ chain: { health, blocks, branches, heights, nowMs }, nodes }, states) {
+/** Shows that the testnet is gone, under the verdict of its last experiment. */
+export function drawEnd({ experiment }) {
+  if (!experiment?.verdict) return drawHealth("ended", "The testnet has shut down");
+  drawHealth("ended", `The verdict of ${experiment.name}. Its testnet has shut down`, experiment.phase);
+}
+
+export function drawChain({ chain, nodes }, states) {
+  const { blocks, branches, heights, nowMs } = chain;
   const [newest, oldest] = [blocks[0], blocks.at(-1)];
   const lagging = states.filter((state) => state !== "running").length;
+  // Without a running node, there is no need to wait for the time after which a chain counts as stalled.
+  const health = chain.health === "live" && nodes.every(({ state }) => state !== "running") ? "stalled" : chain.health;
   drawHealth(health, {
     starting: "No block is final yet",
     live: lagging ? `${nodes.length - lagging} of ${nodes.length} nodes finalize blocks` : "Every node finalizes blocks",
@@ -113,7 +124,7 @@ export function drawExperiment({ experiment, chain }) {
     return [`${title} (${spans[0].kind}): ${seconds(spans[0].fromMs - startedMs)} to ${seconds(spans.at(-1).toMs - startedMs)}`];
   });
   setLines($("expectations"), !verdict ? [] : [
-    ...verdict.expectations.map(({ outcome, text, detail }) => [outcome, `${outcome}: ${text}`, detail]),
+    ...verdict.expectations.map(({ outcome, text, detail }) => [outcome, `${OUTCOMES[outcome] ?? outcome}: ${text}`, detail]),
     ...verdict.reasons.map((reason) => [phase, reason, ""]),
   ]);
 }

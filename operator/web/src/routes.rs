@@ -127,7 +127,7 @@ async fn stream(State(site): State<Arc<Site>>, Path(id): Path<String>) -> Result
     let events =
         futures::stream::unfold((site, id, updates, permit), |(site, id, mut updates, permit)| async {
             // End the stream when the testnet is gone or has been replaced.
-            let (_, monitor) = site.find(&id).ok().filter(|(_, monitor)| updates.is_of(monitor))?;
+            let (_, monitor) = site.find(&id).ok().filter(|(_, monitor)| updates.continue_with(monitor))?;
             let event = Event::default().data(updates.next(&monitor).await);
             Some((Ok::<_, Infallible>(event), (site, id, updates, permit)))
         });

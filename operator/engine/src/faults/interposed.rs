@@ -122,6 +122,13 @@ pub(super) fn note_power_losses(fault: &mut Fault, nodes: &[NodeStatus]) {
     }
 }
 
+impl Fault {
+    /// Returns what this fault has taken back on each of its nodes.
+    pub fn power_losses(&self) -> impl Iterator<Item = &Arc<PowerLoss>> {
+        self.interposed.losses.values()
+    }
+}
+
 fn power_loss(fault: &str, node: &str, evidence: &Evidence) -> Option<PowerLoss> {
     let loss = evidence.status.loss.as_ref()?;
     let file = |path: &Path, what| LostFile { path: path.display().to_string(), what, bytes: 0, from: None };

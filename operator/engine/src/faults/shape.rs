@@ -69,7 +69,7 @@ impl Shape {
             return Err("nothing would change: give a latency, a loss or another quality".to_owned());
         }
         if let Some((field, problem)) = links.problems().first() {
-            return Err(format!("the {field} {problem}"));
+            return Err(format!("{field}: {problem}"));
         }
         Ok(Self::Link { from, to, one_way, links })
     }

@@ -1,6 +1,6 @@
 //! Reads the state of a chain.
 
-use netsplit_core::ledger::Lock;
+use netsplit_core::ledger::{COIN, Lock};
 use netsplit_core::{Address, Hash, Operation, decode, encode};
 use netsplit_proto::ledger::{self as wire, ledger_client::LedgerClient};
 use netsplit_proto::node::{Account, GetAccountRequest, node_client::NodeClient};
@@ -155,6 +155,10 @@ impl Ledger {
             let request = wire::ListEventsRequest { contract: key.to_owned(), before_height: 0 };
             let events = self.ask(|node| async { client(node).list_events(request).await }).await?.events;
             Ok(Found::Account { holdings: self.holdings(key).await?, events })
+        } else if key.eq_ignore_ascii_case(COIN) {
+            // The ledger has no record of it, and so no supply.
+            let name = "the chain's own coin, for fees and stakes".to_owned();
+            Ok(Found::Token(wire::Token { symbol: COIN.to_owned(), name, ..wire::Token::default() }))
         } else {
             optional(self.token(&key.to_uppercase()).await)?
                 .map(Found::Token)
