@@ -98,6 +98,10 @@ impl Case {
         self.experiment.faults.iter().map(|fault| Family::of(&fault.kind)).chain(of_crash).collect()
     }
 
+    pub fn has_kind(&self, kind: Kind) -> bool {
+        self.experiment.faults.iter().any(|fault| Kind::of(fault) == Some(kind))
+    }
+
     /// Describes the case, with one line for each fault and one for the load.
     pub fn lines(&self) -> Vec<String> {
         let load = self.load.map(|rate| format!("a load of {rate}/s"));

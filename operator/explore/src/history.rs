@@ -160,7 +160,7 @@ impl History {
         backlog: &mut Backlog,
     ) -> Option<Untested> {
         let Purpose::Explore { style, kinds } = &job.purpose else { return None };
-        if let Some(untested) = self.unsupported_setting(generator, job, trial, run) {
+        if let Some(untested) = self.unsupported_setting(job, trial, run) {
             self.tried.mixed.count(kinds, -i32::from(*style == Style::Mix));
             return Some(untested);
         }
@@ -191,24 +191,26 @@ impl History {
         untested
     }
 
-    /// Records the settings of a run, and detects one that may have kept its testnet from starting.
-    fn unsupported_setting(
+    /// Counts a run for the settings that it has tested. Call this only if its verdict stands.
+    pub(crate) fn count_settings(
         &mut self,
         generator: &Generator,
-        job: &Job,
+        case: &Case,
         trial: &Trial,
         run: &Measured<'_>,
-    ) -> Option<Untested> {
+    ) {
+        if trial.is_judged() && run.has_had_fault() {
+            // A join begins with a shutdown.
+            let has_joined = run.has_had_join(case) && !trial.has_crash_in_shutdown();
+            self.settings.count_run(&case.variation, |label| has_joined || !generator.needs_join(label));
+        }
+    }
+
+    /// Records the settings of a run, and detects one that may have kept its testnet from starting.
+    fn unsupported_setting(&mut self, job: &Job, trial: &Trial, run: &Measured<'_>) -> Option<Untested> {
         let variation = &job.case.variation;
         match trial {
-            _ if trial.is_judged() || run.has_had_fault() => {
-                let is_tested = trial.is_judged() && run.has_had_fault();
-                // A join begins with a shutdown.
-                let has_joined = run.has_had_join(&job.case) && !trial.has_crash_in_shutdown();
-                self.settings.record_start(variation, |label| {
-                    is_tested && (has_joined || !generator.needs_join(label))
-                });
-            }
+            _ if trial.is_judged() || run.has_had_fault() => self.settings.record_start(variation),
             Trial::Invalid(reason @ (Reason::TestnetNotStarted | Reason::NodeExited)) => {
                 let why = self.settings.record_no_start(variation)?;
                 return Some(Untested { reason: reason.clone(), why, standing: Standing::Unsuitable });

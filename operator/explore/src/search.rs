@@ -331,6 +331,9 @@ impl Search {
         let standing = untested.as_ref().map_or_else(|| Standing::of(trial), |untested| untested.standing);
         self.record_point_run(generator, &job, trial, standing, run);
         let Some(Untested { reason, why, .. }) = untested else {
+            if matches!(job.purpose, Purpose::Explore { .. }) && !self.is_unconfirmed(&job, trial) {
+                self.history.count_settings(generator, &job.case, trial, run);
+            }
             // A known check can fail before the first fault.
             let may_count = self.round.has_judged_fault || run.has_had_fault();
             let events = self.record(job, trial, run.lasted, testnet);
@@ -370,10 +373,8 @@ impl Search {
         };
         let is_known = failure.is_some_and(|failure| self.is_known(failure, &job.case));
         let mut rate = Rate { failed: 1, runs: 1, invalid: 0 };
-        // `shrink` reproduces its experiment alone anyway.
-        let is_alone = self.backlog.is_second_try() || job.purpose == Purpose::Reproduce;
         let is_on_busy_host = failure.is_some_and(|first| first.is_on_busy_host);
-        let is_unconfirmed = is_on_busy_host && !is_alone;
+        let is_unconfirmed = self.is_unconfirmed(&job, trial);
         match &job.purpose {
             Purpose::Explore { kinds, .. } if is_unconfirmed => {
                 self.count(&Trial::Invalid(Reason::HostOverloaded), kinds);
@@ -439,6 +440,15 @@ impl Search {
         }
         self.hangs.update_rate(&mut self.findings);
         events
+    }
+
+    /// Returns whether a run has failed on a busy host, so that it counts only if it fails alone too.
+    fn is_unconfirmed(&self, job: &Job, trial: &Trial) -> bool {
+        let Trial::Failed(failures) = trial else { return false };
+        // `shrink` reproduces its experiment alone anyway.
+        let is_alone = self.backlog.is_second_try() || job.purpose == Purpose::Reproduce;
+        let failure = first_new(failures, |failure| self.is_known(failure, &job.case));
+        !is_alone && failure.is_some_and(|first| first.is_on_busy_host)
     }
 
     fn is_inconclusive(&self) -> bool {

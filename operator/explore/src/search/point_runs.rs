@@ -181,6 +181,7 @@ impl Search {
         run: &Measured<'_>,
     ) {
         let Purpose::Explore { style, .. } = job.purpose else { return };
+        let is_unconfirmed = self.is_unconfirmed(job, trial);
         let runs = &mut self.point_runs;
         if !style.is_of_points() {
             runs.spent_elsewhere += run.lasted;
@@ -205,7 +206,9 @@ impl Search {
         // Such a crash ends the run before the recovery from the crash point is judged.
         let has_bad_shutdown = trial.has_crash_in_shutdown();
         if run.has_crashed(&job.case) && !has_bad_shutdown {
-            self.points.record_crash(&job.case, trial);
+            if !is_unconfirmed {
+                self.points.record_crash(&job.case, trial);
+            }
         } else if is_missed {
             self.points.record_miss(&job.case);
         } else if let Trial::Failed(failures) = trial {

@@ -65,11 +65,16 @@ impl SettingsTried {
         self.unexplained
     }
 
-    pub(crate) fn record_start(&mut self, variation: &Variation, is_tested: impl Fn(&String) -> bool) {
+    pub(crate) fn record_start(&mut self, variation: &Variation) {
         for label in variation.labels() {
-            let runs =
-                self.records.get(&label).map_or(0, |record| record.runs) + u32::from(is_tested(&label));
+            let runs = self.records.get(&label).map_or(0, |record| record.runs);
             self.records.insert(label, SettingRecord { state: SettingState::Works, runs });
+        }
+    }
+
+    pub(crate) fn count_run(&mut self, variation: &Variation, is_tested: impl Fn(&String) -> bool) {
+        for label in variation.labels().into_iter().filter(is_tested) {
+            self.records.entry(label).and_modify(|record| record.runs += 1);
         }
     }
 

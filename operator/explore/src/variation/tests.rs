@@ -136,7 +136,7 @@ fn a_setting_with_which_the_nodes_do_not_start_is_found_and_dropped() {
             if labels.contains(broken) || run == 0 {
                 history.settings.record_no_start(&variation).unwrap();
             } else {
-                history.settings.record_start(&variation, |_| true);
+                history.settings.record_start(&variation);
             }
         }
         assert_eq!(generator.setting(0, &history, None).variation.labels().len(), expected, "{broken}");

@@ -19,6 +19,8 @@ enum Effect {
     Exit,
     ShutdownCrash,
     Fork,
+    /// The run fails on a busy host, and passes when it is repeated alone.
+    BusyHost,
     NoCall,
     /// The node neither makes the call nor gets a block.
     Hang,
@@ -75,7 +77,8 @@ impl World {
             });
             let (phase, problems) = match effect {
                 Effect::Nothing => (Phase::Passed, Vec::new()),
-                Effect::Exit | Effect::ShutdownCrash => (Phase::Failed, vec![exit]),
+                Effect::BusyHost if self.search.backlog.is_second_try() => (Phase::Passed, Vec::new()),
+                Effect::Exit | Effect::ShutdownCrash | Effect::BusyHost => (Phase::Failed, vec![exit]),
                 Effect::Fork => (Phase::Failed, vec![Problem::new(Reason::Fork, "")]),
                 Effect::NoCall | Effect::Hang => (Phase::Invalid, vec![problem]),
             };
@@ -108,7 +111,11 @@ impl World {
             }
             self.search.pass(lasted);
             self.jobs.push(job.clone());
-            self.search.record_measured(&self.generator, job, &mut Trial::of(&verdict), &run, testnet);
+            let mut trial = Trial::of(&verdict);
+            if let Trial::Failed(failures) = &mut trial {
+                failures[0].is_on_busy_host = effect == Effect::BusyHost;
+            }
+            self.search.record_measured(&self.generator, job, &mut trial, &run, testnet);
         }
         self
     }
@@ -312,4 +319,11 @@ fn a_crash_in_each_shutdown_leaves_the_points_behind_it_untried_and_the_others_t
     }
     let wasted = world.crashes().filter(|(_, point)| needs_shutdown(point.phase)).count();
     assert!((1..=4).contains(&wasted), "{wasted}");
+}
+
+#[test]
+fn a_failure_that_only_a_busy_host_shows_fails_no_point() {
+    let world = World::new(&POINTS).run(10, at(CrashPhase::Running, "a", Effect::BusyHost));
+    assert!(world.search.counts.invalid.contains_key("HostOverloaded"), "{:?}", world.search.counts);
+    assert!(world.search.points.all().iter().all(|point| point.failed.is_empty()));
 }
