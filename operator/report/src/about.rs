@@ -72,8 +72,7 @@ impl About {
                 format!("{ELSEWHERE} In the report's:\n#   {}\n", repeat.replace(char::is_control, "\n#   "));
         }
         spec += &yaml_of(testnet.as_ref(), std::slice::from_ref(experiment))?;
-        let arguments = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
-        let command = Masker::of(testnet.as_ref(), std::slice::from_ref(experiment)).command(arguments);
+        let command = command_line(testnet.as_ref(), std::slice::from_ref(experiment));
         Ok(Self {
             version: format!("netsplit {}", netsplit_version::TEXT),
             started_at: (started_ms > 0).then(|| instant(started_ms)),
@@ -84,6 +83,12 @@ impl About {
             table,
         })
     }
+}
+
+/// Returns the command line of this process, without the values of secrets.
+pub(crate) fn command_line(testnet: Option<&Testnet>, experiments: &[Experiment]) -> String {
+    let arguments = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
+    Masker::of(testnet, experiments).command(arguments)
 }
 
 /// Adapts a spec for a file with a different name. If the spec begins with a comment on how to run it, the

@@ -36,6 +36,8 @@ pub struct Chart<'a> {
     pub unit: &'a str,
     /// The duration of the run in seconds.
     pub lasts: f64,
+    /// Whether the axis begins at 0. Otherwise it begins at a round number below the lowest value.
+    pub is_from_zero: bool,
     pub lines: Vec<Line>,
     /// A second line for each of `lines`, in the same colour, or nothing.
     pub dashed: Vec<Line>,
@@ -55,11 +57,16 @@ impl Chart<'_> {
         if values().next().is_none() {
             return html! {};
         }
-        let axis = round(values().fold(0.0, f64::max));
-        let top = axis.0;
+        let highest = values().fold(0.0, f64::max);
+        let bottom = if self.is_from_zero { 0.0 } else { floor(values().fold(highest, f64::min), highest) };
+        // The steps of an axis of heights are whole numbers.
+        let axis = round((highest - bottom).max(if self.is_from_zero { 0.0 } else { 3.0 }));
         let lasts = self.lasts.max(1.0);
         let x = |seconds: f64| LEFT + (WIDTH - LEFT - RIGHT) * (seconds / lasts).clamp(0.0, 1.0);
-        let y = |value: f64| HEIGHT - BOTTOM - (HEIGHT - TOP - BOTTOM) * (value / top).clamp(0.0, 1.0);
+        let y = |value: f64| {
+            HEIGHT - BOTTOM - (HEIGHT - TOP - BOTTOM) * ((value - bottom) / axis.0).clamp(0.0, 1.0)
+        };
+        let (named, unnamed) = named(self.bands, x);
         html! {
             figure {
                 figcaption { (self.title) @if !self.unit.is_empty() { span.unit { " " (self.unit) } } }
@@ -68,10 +75,10 @@ impl Chart<'_> {
                         rect.band x=(x(band.from)) y=(TOP) width=((x(band.to) - x(band.from)).max(1.0))
                             height=(HEIGHT - TOP - BOTTOM) fill="#f3b23c40" { title { (band.name) } }
                     }
-                    @for band in named(self.bands, x) {
-                        text.bandname x=(x(band.from) + 4.0) y=(TOP - 6.0) { (band.name) }
+                    @for (left, band) in named {
+                        text.bandname x=(left) y=(TOP - 6.0) { (band.name) }
                     }
-                    @for tick in ticks(axis) {
+                    @for tick in ticks(axis).into_iter().map(|tick| bottom + tick) {
                         line.grid x1=(LEFT) x2=(WIDTH - RIGHT) y1=(y(tick)) y2=(y(tick)) stroke="#d9dfe7" {}
                         text.tick x=(LEFT - 6.0) y=(y(tick) + 4.0) text-anchor="end" { (number(tick)) }
                     }
@@ -86,6 +93,13 @@ impl Chart<'_> {
                         path.line d=(path(&line.points, x, y)) fill="none" stroke=(colour(place, self.lines.len())) {
                             title { (line.name) }
                         }
+                    }
+                }
+                @if !unnamed.is_empty() {
+                    small {
+                        "Also shaded:"
+                        @for band in unnamed.iter().take(NAMED) { " " (band.name) " from " (number(band.from)) " s." }
+                        @if unnamed.len() > NAMED { " The timeline has " (unnamed.len() - NAMED) " more." }
                     }
                 }
                 @if self.lines.len() > 1 && self.lines.len() <= NAMED {
@@ -104,20 +118,29 @@ impl Chart<'_> {
     }
 }
 
-/// Returns the bands that have room for their names. The names of repeated or overlapping faults would
-/// otherwise cover each other.
-fn named(bands: &[Band], x: impl Fn(f64) -> f64) -> Vec<&Band> {
-    let mut named: Vec<&Band> = bands.iter().collect();
-    named.sort_by(|a, b| a.from.total_cmp(&b.from));
-    let mut free = 0.0;
-    named.retain(|band| {
-        let has_room = x(band.from) >= free;
-        if has_room {
-            free = x(band.from) + LETTER * (band.name.len() + 1) as f64;
+/// Returns the bands that have room for their names, each with the place of its name, and then the others. The names
+/// of repeated or overlapping faults would otherwise cover each other.
+fn named(bands: &[Band], x: impl Fn(f64) -> f64) -> (Vec<(f64, &Band)>, Vec<&Band>) {
+    let mut sorted: Vec<&Band> = bands.iter().collect();
+    sorted.sort_by(|a, b| a.from.total_cmp(&b.from));
+    let (mut named, mut unnamed, mut free) = (Vec::new(), Vec::new(), 0.0);
+    for band in sorted {
+        let width = LETTER * (band.name.len() + 1) as f64;
+        let left = (x(band.from) + 4.0).min(WIDTH - width);
+        if left >= free {
+            named.push((left, band));
+            free = left + width;
+        } else {
+            unnamed.push(band);
         }
-        has_room
-    });
-    named
+    }
+    (named, unnamed)
+}
+
+/// Returns the round number at which an axis for these values begins.
+fn floor(lowest: f64, highest: f64) -> f64 {
+    let power = 10f64.powf((highest - lowest).max(1.0).log10().floor());
+    (lowest / power).floor() * power
 }
 
 fn path(points: &[(f64, Option<f64>)], x: impl Fn(f64) -> f64, y: impl Fn(f64) -> f64) -> String {
@@ -188,13 +211,42 @@ mod tests {
     #[test]
     fn names_of_bands_do_not_cover_each_other() {
         let bands = [50.0, 0.0, 10.0].map(|from| Band { name: "crash".to_owned(), from, to: 60.0 });
-        assert_eq!(named(&bands, |x| x).iter().map(|band| band.from).collect::<Vec<_>>(), [0.0, 50.0]);
+        let (named, unnamed) = named(&bands, |x| x);
+        assert_eq!(named.iter().map(|(_, band)| band.from).collect::<Vec<_>>(), [0.0, 50.0]);
+        assert_eq!(unnamed.iter().map(|band| band.from).collect::<Vec<_>>(), [10.0]);
+    }
+
+    #[test]
+    fn heights_of_an_old_chain_fill_the_axis() {
+        let lines = vec![Line { name: "a".into(), points: vec![(0.0, Some(623.0)), (1.0, Some(640.0))] }];
+        let chart = Chart {
+            title: "t",
+            unit: "",
+            lasts: 1.0,
+            is_from_zero: false,
+            lines,
+            dashed: Vec::new(),
+            bands: &[],
+        };
+        let svg = chart.render().into_string();
+        assert!(
+            svg.contains(">620</text>") && svg.contains(">640</text>") && !svg.contains(">0</text>"),
+            "{svg}"
+        );
     }
 
     #[test]
     fn a_chart_without_a_value_is_left_out() {
         let lines = vec![Line { name: "a".into(), points: vec![(0.0, None)] }];
-        let chart = Chart { title: "t", unit: "", lasts: 1.0, lines, dashed: Vec::new(), bands: &[] };
+        let chart = Chart {
+            title: "t",
+            unit: "",
+            lasts: 1.0,
+            is_from_zero: true,
+            lines,
+            dashed: Vec::new(),
+            bands: &[],
+        };
         assert_eq!(chart.render().into_string(), "");
     }
 }

@@ -7,7 +7,7 @@
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use netsplit_engine::outcome::{FaultOutcome, NodeOutcome, Point, RunOutcome};
 use netsplit_engine::software::Ran;
-use netsplit_plan::experiment::Outcome;
+use netsplit_plan::experiment::{Outcome, Phase};
 
 use super::{
     About, STYLES,
@@ -26,6 +26,7 @@ pub const SOFT: &str = "#5d6b7d";
 
 pub fn render(outcome: &RunOutcome, about: &About) -> String {
     let phase = outcome.verdict.phase.as_str();
+    let has_passed = outcome.verdict.phase == Phase::Passed;
     let note = html! {
         p.note {
             "on " (outcome.testnet) ", "
@@ -36,11 +37,15 @@ pub fn render(outcome: &RunOutcome, about: &About) -> String {
             (about.version)
             @if let Some(seed) = &about.seed { ", seed " (seed) }
         }
-        @for reason in outcome.verdict.reasons() { p.reason { (reason) } }
+        @for problem in &outcome.verdict.problems { p.reason { code { (problem.reason) } " " (problem.text) } }
         @for warning in &outcome.warnings { p.reason { "warning: " (warning) } }
+        @if !has_passed {
+            p { a href="#repeat" { "To repeat it" } ", run " code { (about.repeat) } " in this folder." }
+        }
     };
     let sections = html! {
         (expectations(outcome))
+        (logs(outcome))
         (faults(outcome))
         (crashes::render(&outcome.crashes))
         (power_losses::render(&outcome.power_losses))
@@ -77,7 +82,6 @@ pub fn render(outcome: &RunOutcome, about: &About) -> String {
             }
         }
         (scripts(outcome))
-        (logs(outcome))
         (repeat(about))
     };
     page(phase, &outcome.experiment, &note, &sections)
@@ -118,7 +122,10 @@ fn expectations(outcome: &RunOutcome) -> Markup {
             table {
                 @for result in &outcome.verdict.expectations {
                     tr {
-                        td class=(class(result.outcome)) { (result.outcome) }
+                        td class=(class(result.outcome)) {
+                            (result.outcome)
+                            @if let Some(reason) = &result.reason { small { code { (reason) } } }
+                        }
                         td { (result.text) }
                         td { (result.detail) }
                     }
@@ -183,8 +190,9 @@ fn charts(outcome: &RunOutcome) -> Markup {
     let points = &outcome.series.points;
     let lasts = points.last().map_or(0.0, |point| seconds(point.at_ms));
     let bands: Vec<Band> = outcome.faults.iter().filter_map(|fault| band(fault, lasts)).collect();
-    let chart =
-        |title, unit, lines| Chart { title, unit, lasts, lines, dashed: Vec::new(), bands: &bands }.render();
+    let chart = |title, unit, lines| {
+        Chart { title, unit, lasts, is_from_zero: true, lines, dashed: Vec::new(), bands: &bands }.render()
+    };
     let rate = (1..points.len()).map(|place| (seconds(points[place].at_ms), rate(&points[..=place])));
     let transfers =
         if outcome.is_load_unchecked() { "Finalized transfers (unsigned)" } else { "Finalized transfers" };
@@ -222,8 +230,16 @@ fn heights(outcome: &RunOutcome, lasts: f64, bands: &[Band]) -> Markup {
         } else {
             ("Final height of each node", Vec::new())
         };
-    Chart { title, unit: "", lasts, lines: lines_of("", |point| &point.final_heights), dashed, bands }
-        .render()
+    Chart {
+        title,
+        unit: "",
+        lasts,
+        is_from_zero: false,
+        lines: lines_of("", |point| &point.final_heights),
+        dashed,
+        bands,
+    }
+    .render()
 }
 
 /// Returns the finalized transfers per second at the last of these points. The rate is averaged over the
@@ -283,7 +299,7 @@ fn timeline(outcome: &RunOutcome) -> Markup {
 fn repeat(about: &About) -> Markup {
     let path = |name| format!("{}/{name}", about::FOLDER);
     html! {
-        section {
+        section #repeat {
             h2 { "To repeat it" }
             p { "The command was " code { (about.command) } ". To repeat the run from this folder:" }
             pre.wide { (about.repeat) }
@@ -336,12 +352,16 @@ fn logs(outcome: &RunOutcome) -> Markup {
     html! {
         section {
             h2 { "Node logs" }
-            @for log in &outcome.logs {
-                p {
+            @for (place, log) in outcome.logs.iter().enumerate() {
+                @let title = html! {
                     b { (log.node) } " " (log.state) " "
                     @if let Some(file) = &log.file { a href=(file) { (file) } }
+                };
+                @if log.lines.is_empty() {
+                    div { (title) }
+                } @else {
+                    details open[place == 0] { summary { (title) } pre.wide.log { (log.lines.join("\n")) } }
                 }
-                @if !log.lines.is_empty() { pre.wide { (log.lines.join("\n")) } }
             }
         }
     }
@@ -372,6 +392,18 @@ mod tests {
         ] {
             assert!(page.contains(part), "{part}: {page}");
         }
+    }
+
+    #[test]
+    fn a_failure_begins_with_its_code_and_the_way_to_repeat_it() {
+        let mut outcome = sample::failed();
+        outcome.verdict.problems.push(netsplit_plan::experiment::Problem::new("Fork".into(), "it forked"));
+        let page = render(&outcome);
+        let (header, _) = page.split_once("</header>").unwrap();
+        assert!(
+            header.contains("<code>Fork</code> it forked") && header.contains("netsplit run repeat/"),
+            "{header}"
+        );
     }
 
     #[test]

@@ -229,7 +229,7 @@ impl Folder {
             (JSON, view.json().to_string()),
             (JUNIT, view.junit()?),
             (STYLES, html::STYLE.to_owned()),
-            (INDEX, page::render(view)),
+            (INDEX, page::render(view, &self.masks.command)),
         ];
         folder::replace_all(&self.dir, &files)?;
         let findings = self.dir.join(FINDINGS);

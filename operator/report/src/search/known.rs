@@ -1,6 +1,11 @@
 //! Reads and writes the file of `--known`, which lists the findings that a team has accepted.
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{
+    collections::BTreeSet,
+    fs::{self, File},
+    io::Read as _,
+    path::Path,
+};
 
 use anyhow::{Context as _, Result};
 use netsplit_explore::{Search, Signature, Stage};
@@ -11,11 +16,23 @@ use super::folder;
 
 pub(crate) const FILE: &str = "known.yaml";
 pub(crate) const FIRST_LINE: &str = "# The findings that `netsplit explore --known` accepts.";
+/// Each failure is compared with every entry, and a search has at most 50 findings.
+const MOST_BYTES: usize = 256 << 10;
+/// The number of unmatched entries that are shown outside `explore.json`.
+const SHOWN: usize = 5;
 
 /// Reads the entries for a search whose report goes to the folder `report`.
 pub fn read(file: &Path, report: &Path) -> Result<Vec<Signature>, Usage> {
     let refusal = |why: String| Usage(format!("cannot use --known {}: {why}", file.display()));
-    let text = fs::read_to_string(file).map_err(|error| refusal(error.to_string()))?;
+    let mut bytes = Vec::new();
+    File::open(file)
+        .and_then(|opened| opened.take(MOST_BYTES as u64 + 1).read_to_end(&mut bytes))
+        .map_err(|error| refusal(error.to_string()))?;
+    if bytes.len() > MOST_BYTES {
+        let most = MOST_BYTES >> 10;
+        return Err(refusal(format!("it is larger than {most} KiB: remove entries, or merge them with `*`")));
+    }
+    let text = String::from_utf8(bytes).map_err(|error| refusal(format!("{error}: save it as UTF-8")))?;
     let [given, written] = [file, &report.join(folder::known_file())].map(|path| fs::canonicalize(path).ok());
     if given.is_some() && given == written {
         return Err(refusal("the search adds each new finding to this file: use a copy of it".to_owned()));
@@ -46,7 +63,8 @@ fn parse(text: &str) -> Result<Vec<Signature>, String> {
 /// An entry that has a replacement is left out.
 pub(super) fn render(search: &Search) -> Result<String> {
     let mut entries: Vec<&Signature> = search.known_entries().map(|(entry, _)| entry).collect();
-    entries.retain(|entry| search.replacements().all(|(old, _)| old != *entry));
+    let replaced = replaced(search);
+    entries.retain(|entry| !replaced.contains(entry));
     let seen =
         search.findings.iter().filter(|one| one.stage != Stage::Dismissed).flat_map(|one| &one.signatures);
     let new: BTreeSet<&Signature> =
@@ -58,8 +76,20 @@ pub(super) fn render(search: &Search) -> Result<String> {
 
 /// Returns the entries that have matched no failure.
 pub(super) fn unmatched(search: &Search) -> impl Iterator<Item = &Signature> {
+    let replaced = replaced(search);
     let entries = search.known_entries().filter(|(_, has_matched)| !has_matched).map(|(entry, _)| entry);
-    entries.filter(|entry| search.replacements().all(|(old, _)| old != *entry))
+    entries.filter(move |entry| !replaced.contains(entry))
+}
+
+fn replaced(search: &Search) -> BTreeSet<&Signature> {
+    search.replacements().map(|(old, _)| old).collect()
+}
+
+/// Describes the first few entries that have matched no failure, and counts the others.
+pub(super) fn unmatched_summary(search: &Search) -> impl Iterator<Item = String> {
+    let more = unmatched(search).count().checked_sub(SHOWN).filter(|more| *more > 0);
+    let more = more.map(|more| format!("{more} more, which {} lists under `unmatched`", folder::JSON));
+    unmatched(search).take(SHOWN).map(ToString::to_string).chain(more)
 }
 
 /// Says how to replace each entry that lacks the function of a Go panic.
@@ -95,6 +125,20 @@ mod tests {
             search.accept(vec![entry.clone()]);
             prop_assert_eq!(parse(&render(&search).unwrap()).unwrap(), [entry]);
         }
+    }
+
+    #[test]
+    fn many_entries_are_summarized_and_too_many_are_refused() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let with = |count: usize| {
+            fs::write(&file, "- {reason: Fork}\n".repeat(count)).unwrap();
+            read(file.path(), Path::new("report"))
+        };
+        let mut search = Search::default();
+        search.accept(with(1_000).unwrap());
+        let lines: Vec<String> = unmatched_summary(&search).collect();
+        assert!(lines.len() == SHOWN + 1 && lines[SHOWN].starts_with("995 more"), "{lines:?}");
+        assert!(with(20_000).unwrap_err().0.contains("larger than 256 KiB"));
     }
 
     #[test]

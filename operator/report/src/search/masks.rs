@@ -14,6 +14,8 @@ use serde_json::{Value, json};
 #[derive(Debug, Default)]
 pub struct Masks {
     pub(super) secrets: Secrets,
+    /// The command line of the search, without the values of secrets.
+    pub(super) command: String,
     /// The secret values in the user's experiments, by name.
     values: BTreeMap<String, Vec<Value>>,
 }
@@ -25,7 +27,7 @@ impl Masks {
         secrets.visit(&mut json!(experiments), &mut |name, value| {
             values.entry(name.to_owned()).or_default().push(value.clone());
         });
-        Self { secrets, values }
+        Self { secrets, command: crate::about::command_line(Some(testnet), experiments), values }
     }
 
     pub(super) fn hide(&self, state: &mut Value) {

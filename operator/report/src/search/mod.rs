@@ -92,7 +92,9 @@ impl View<'_> {
             let seen = counted(finding.seen as usize, "experiment");
             format!("known: finding {}, {}, seen in {seen}", finding.number, finding.failure.title())
         }));
-        lines.extend(known::unmatched(self.search).map(|entry| format!("known, but not seen: {entry}")));
+        lines.extend(
+            known::unmatched_summary(self.search).map(|entry| format!("known, but not seen: {entry}")),
+        );
         lines.extend(known::replacements(self.search));
         lines.extend(learned::lines(self));
         lines.extend(coverage::lines(self.search));
@@ -106,7 +108,9 @@ impl View<'_> {
     }
 
     fn untested_kinds(&self) -> impl Iterator<Item = Kind> {
-        self.kinds.iter().copied().filter(|kind| self.search.pairs.lacks(*kind))
+        // A survey of crash points counts for no kind, but can find a failure with one.
+        let is_in_finding = |kind| self.search.findings.iter().any(|finding| finding.case.has_kind(kind));
+        self.kinds.iter().copied().filter(move |kind| self.search.pairs.lacks(*kind) && !is_in_finding(*kind))
     }
 
     fn phase(&self) -> Phase {

@@ -3,16 +3,18 @@
 use maud::{Markup, html};
 use netsplit_explore::{Finding, Kind};
 
-use super::{View, coverage, folder, history, known, learned};
+use super::{View, counted, coverage, folder, history, known, learned};
 use crate::{HTML, html::page};
 
-pub(super) fn render(view: &View<'_>) -> String {
+pub(super) fn render(view: &View<'_>, command: &str) -> String {
     let search = view.search;
     let note = html! {
         p.reason { (view.result()) }
+        @if let Some(text) = untried(view) { p.reason.unsure { (text) } }
         @for warning in view.warnings { p.reason { "warning: " (warning) } }
         p.note {
-            "netsplit " (netsplit_version::TEXT)
+            code { (command) } br;
+            "as of " time { (format!("{:.0}", jiff::Timestamp::now())) } ", netsplit " (netsplit_version::TEXT)
             @if let Some(seed) = view.seed { ", seed " (seed) }
             @if let Some(load) = search.borne_load() { "; the chain sustained a load of " (load) "/s" }
         }
@@ -24,7 +26,7 @@ pub(super) fn render(view: &View<'_>) -> String {
         @if known::unmatched(search).next().is_some() {
             section {
                 h2 { "Known findings that were not seen" }
-                @for entry in known::unmatched(search) { p { (entry) } }
+                @for entry in known::unmatched_summary(search) { p { (entry) } }
             }
         }
         @for text in known::replacements(search) { pre.wide { (text) } }
@@ -47,6 +49,16 @@ pub(super) fn render(view: &View<'_>) -> String {
         }
     };
     page(view.phase().as_str(), view.title, &note, &sections)
+}
+
+/// Says what the verdict does not cover.
+fn untried(view: &View<'_>) -> Option<String> {
+    let points = view.search.points.all();
+    let left = points.iter().filter(|point| !point.is_tried()).count();
+    let points = (left > 0).then(|| format!("{left} of {}", counted(points.len(), "crash point")));
+    let parts: Vec<String> =
+        points.into_iter().chain(view.untested_kinds().map(|kind| kind.to_string())).collect();
+    (!parts.is_empty()).then(|| format!("Not tried: {}", parts.join(", ")))
 }
 
 fn finding(finding: &Finding) -> Markup {
