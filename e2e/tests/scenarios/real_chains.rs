@@ -218,7 +218,7 @@ fn state_sync_without_snapshots_is_refused() {
     let spec = read("examples/cosmos-state-sync.yaml").edited("snapshotInterval: 10", "pruning: nothing");
     let ended = lab.run(&["run", &lab.write("none.yaml", &spec)]);
     assert!(
-        ended.code == Some(exit::INVALID) && ended.stdout.contains("no other node takes snapshots"),
+        ended.code == Some(exit::USAGE) && ended.stderr.contains("no other node takes snapshots"),
         "{ended:#?}"
     );
 }

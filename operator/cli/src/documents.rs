@@ -17,6 +17,9 @@ use netsplit_spec::{
 
 use crate::problem::Usage;
 
+/// The maximum size of one file.
+const MAX_BYTES: usize = 1 << 20;
+
 /// The path that stands for standard input.
 const STANDARD_INPUT: &str = "-";
 
@@ -193,7 +196,7 @@ fn named_files(text: &str, path: &Path, set: &Overrides) -> Files {
         } else if bytes > MAX_NAMED_BYTES {
             Err(too_many_bytes())
         } else {
-            File::open(&path).map_err(|error| error.to_string()).and_then(read_bounded)
+            File::open(&path).map_err(|error| error.to_string()).and_then(read_whole)
         };
         bytes += text.as_ref().map_or(0, String::len);
         let text = if bytes > MAX_NAMED_BYTES { Err(too_many_bytes()) } else { text };
@@ -209,11 +212,25 @@ fn too_many_bytes() -> String {
     )
 }
 
+/// Reads a file that a document refers to.
+fn read_whole(from: impl Read) -> Result<String, String> {
+    let bytes = read_bytes(from)?;
+    if bytes.len() > MAX_BYTES {
+        return Err(format!("it is larger than {} MiB, which is the limit for one file", MAX_BYTES >> 20));
+    }
+    decode(&bytes).map(String::from).map_err(|error| error.to_string())
+}
+
 /// Reads one byte more than is accepted, so that a file that is too large is reported as such.
-fn read_bounded(from: impl Read) -> Result<String, String> {
-    const MAX_BYTES: u64 = 1 << 20;
+fn read_bytes(from: impl Read) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
-    from.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
+    from.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
+    Ok(bytes)
+}
+
+/// Reads a file of documents. The parser refuses one that is too large.
+fn read_bounded(from: impl Read) -> Result<String, String> {
+    let bytes = read_bytes(from)?;
     decode(&bytes).map(String::from).map_err(|error| error.to_string())
 }
 

@@ -148,7 +148,7 @@ fn is_panic(line: &str) -> bool {
 }
 
 /// Removes colours and control characters, since the text is shown on terminals and in XML.
-pub(crate) fn printable(line: &[u8]) -> String {
+pub fn printable(line: &[u8]) -> String {
     let mut is_in_escape = false;
     let mut text = String::new();
     for character in String::from_utf8_lossy(line).chars() {

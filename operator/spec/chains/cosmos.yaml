@@ -59,18 +59,23 @@ spec:
     commands:
       # At a later height, the SDK would also reject the signatures of the genesis transactions.
       - if: parameters.genesis and (parameters.genesis | fromjson).initial_height | default(1) | number > 1
-        run: "false"
-        hint: >-
+        refuse: >-
           the `initial_height` of `chain.parameters.genesis` is above 1, but a testnet must begin at height 1:
-          export the genesis with `--for-zero-height`, or set its `initial_height` to 1
+          set its `initial_height` to 1
+      - if: >-
+          parameters.genesis
+          and ((((parameters.genesis | fromjson).app_state | default({})).staking | default({})).validators | default([]) or [])
+          | selectattr('status', 'eq', 'BOND_STATUS_BONDED') | list
+        refuse: >-
+          `app_state.staking.validators` of `chain.parameters.genesis` has bonded validators, whose keys netsplit does not have:
+          use a genesis from before the chain's start, and copy the state of other modules into it
       # A group's own settings may turn on snapshots, too.
       - if: >-
           nodes | selectattr('parameters.sync', 'eq', 'state') | list
           and nodes | selectattr('parameters.snapshotInterval') | list | length < 2
           and not nodes | selectattr('parameters.snapshotInterval') | rejectattr('parameters.sync', 'eq', 'state') | list
           and not nodes | selectattr('customized') | list
-        run: "false"
-        hint: "a group has `sync: state`, but no other node takes snapshots: give another group the parameter `snapshotInterval`"
+        refuse: "a group has `sync: state`, but no other node takes snapshots: give another group the parameter `snapshotInterval`"
       - in: nodes
         run: "{{ parameters.binary }} init {{ node.name }} --home . --chain-id {{ parameters.chainId or testnet }}"
       # The genesis is assembled in the folder `shared`, which no node gets.
@@ -110,6 +115,8 @@ spec:
         otherwise: >-
           {{ parameters.binary }} add-genesis-account {{ node.name }}
           {{ 10 * node.stake * parameters.tokensPerStake }}{{ parameters.denom }} --home ../shared --keyring-backend test
+      # Without a supply, the node adds up the balances itself.
+      - patch: {file: shared/config/genesis.json, set: {app_state.bank.supply: []}}
       - {in: validators, copy: ../shared/config/genesis.json, to: config/genesis.json}
       - in: validators
         run: >-
@@ -134,8 +141,6 @@ spec:
       - if: not parameters.addressPrefix
         bech32: {file: shared/accounts.json, prefixFrom: shared/config/genesis.json, key: app_state.bank.balances.0.address}
       - {merge: shared/accounts.json, to: shared/config/genesis.json}
-      # Without a supply, the node adds up the balances itself.
-      - patch: {file: shared/config/genesis.json, set: {app_state.bank.supply: []}}
       - if: parameters.addressPrefix
         run: "{{ parameters.binary }} genesis validate-genesis --home shared"
         otherwise: "{{ parameters.binary }} validate-genesis --home shared"

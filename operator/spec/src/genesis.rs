@@ -54,7 +54,7 @@ impl Declaration {
             let step = command.to_step();
             let run = step.run.as_deref().map(|run| arguments(run).to_owned());
             let otherwise = step.otherwise.as_deref().map(|run| arguments(run).to_owned());
-            json!(crate::SetupStep { run, otherwise, image: None, hint: None, ..step })
+            json!(crate::SetupStep { run, otherwise, image: None, hint: None, refuse: None, ..step })
         };
         let steps: Vec<Json> = self.setup.iter().flat_map(|setup| &setup.commands).map(step).collect();
         let fields = [

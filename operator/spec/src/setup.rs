@@ -77,6 +77,10 @@ pub struct SetupStep {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub hint: Option<String>,
+    /// A template for the reason why the testnet is refused. The step needs an `if`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub refuse: Option<String>,
     /// A template for the path of a file or folder to copy.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]

@@ -122,6 +122,14 @@ impl Renderer<'_> {
                 }
                 return Ok(steps);
             }
+            SetupStep { refuse: Some(why), .. } => {
+                let problem = templates.text(&at("refuse"), why, &scope)?;
+                // The mistake is in the Testnet, so the line of the Chain would mislead.
+                return Err(ArtifactsError::Declared {
+                    place: format!("Testnet/{}", self.plan.name),
+                    problem,
+                });
+            }
             SetupStep { merge: Some(from), to: Some(to), .. } => {
                 CeremonyStep::Merge { from: path("merge", from)?, to: path("to", to)? }
             }
@@ -165,8 +173,8 @@ impl Renderer<'_> {
                 ethereum::settings(self, &at("ethereumGenesis"), genesis)?.into(),
             ),
             _ => {
-                let problem = "needs one of `run`, `copy`, `write`, `merge`, `patch`, `replace`, `bech32` and \
-                               `ethereumGenesis`";
+                let problem = "needs one of `run`, `copy`, `write`, `merge`, `patch`, `replace`, `bech32`, \
+                               `ethereumGenesis` and `refuse`";
                 return Err(templates.error_at(field, problem));
             }
         }])

@@ -204,11 +204,15 @@ fn setup_step(report: &mut Report, node: &Node, path: &str) -> Option<SetupStep>
         step.merge.is_some(),
         step.replace.is_some(),
         step.ethereum_genesis.is_some(),
+        step.refuse.is_some(),
     ];
     let why = match (step.copy.is_some() || step.write.is_some() || step.merge.is_some(), &step.to) {
         _ if actions.into_iter().filter(|is_given| *is_given).count() != 1 => {
-            "needs exactly one of `run`, `each`, `copy`, `write`, `merge`, `patch`, `replace`, `bech32` and \
-             `ethereumGenesis`"
+            "needs exactly one of `run`, `each`, `copy`, `write`, `merge`, `patch`, `replace`, `bech32`, \
+             `ethereumGenesis` and `refuse`"
+        }
+        _ if step.refuse.is_some() && step.condition.is_none() => {
+            "`refuse` needs an `if`: say when it applies"
         }
         (true, None) => "needs a destination: write for example `to: config/genesis.json`",
         (false, Some(_)) => "only `copy`, `write` and `merge` have a `to`: remove it",

@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use netsplit_backend_local::{Container, ISOLATED_COMMAND, LocalBackend, SetupCommand};
 use netsplit_chain_api::{CeremonyCommand, CommandRunner};
 use netsplit_host::error_chain;
-use netsplit_node_shim::host_variables;
+use netsplit_node_shim::{host_variables, output::printable, usage_text::UsageText};
 
 /// Runs the host's programs.
 pub(super) struct Isolated<'a> {
@@ -72,8 +72,25 @@ fn ensure_success(ended: &Output) -> io::Result<()> {
     if ended.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(if ended.stderr.is_empty() { &ended.stdout } else { &ended.stderr });
-    let lines: Vec<&str> = said.lines().collect();
+    let said = if ended.stderr.is_empty() { &ended.stdout } else { &ended.stderr };
+    let mut usage = UsageText::default();
+    let lines = said.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty());
+    let lines: Vec<String> = lines.filter(|line| !usage.takes(line)).map(printable).collect();
     let last_lines = lines[lines.len().saturating_sub(10)..].join("\n");
     Err(io::Error::other(format!("{}: {last_lines}", ended.status)))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::process::ExitStatusExt as _;
+
+    use super::*;
+
+    #[test]
+    fn a_failed_command_shows_its_error_without_usage_text_or_colours() {
+        let stderr =
+            b"Usage:\n  chaind gentx\n\nFlags:\n  -y, --yes\n\n\x1b[31mno module epochs\x1b[0m\n".into();
+        let ended = Output { status: std::process::ExitStatus::from_raw(1 << 8), stdout: Vec::new(), stderr };
+        assert_eq!(ensure_success(&ended).unwrap_err().to_string(), "exit status: 1: no module epochs");
+    }
 }
