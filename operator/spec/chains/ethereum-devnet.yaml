@@ -12,6 +12,9 @@ spec:
       Its releases need the parameter `preset: mainnet`, and a build with `-tags minimal` needs `preset: minimal`.
     "Could not sign contribution and proof error=--.AggregationBits": >-
       Prysm's `validator` was built for the other preset. Use the build that belongs to your `beacon-chain`.
+    conflicting fork version schedule: >-
+      Prysm knows a fork that has no version in config.yaml. Give it one in the parameter `config`, such as
+      `NAME_FORK_VERSION: 0xb0001337`.
     invalid decreasing offsets: Prysm needs slots of at least two seconds, so raise `blockTime`.
   parameters:
     execution: {type: string, default: geth, values: [geth, reth], about: the execution client}

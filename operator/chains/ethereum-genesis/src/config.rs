@@ -101,11 +101,9 @@ fn derived(settings: &Settings) -> BTreeMap<String, String> {
     let mut values = BTreeMap::from(values.map(|(key, value)| (key.to_owned(), value)));
     let past = forks::PAST.map(|name| (name.to_owned(), Some(0)));
     let later = forks::later(settings).map(|fork| (fork.name.to_uppercase(), fork.epoch));
-    for (position, (name, epoch)) in past.into_iter().chain(later).enumerate() {
-        // Prysm 7 logs an error for a fork that it does not know, but needs a version for each one that it knows.
-        if name == "HEZE" && epoch.is_none() {
-            continue;
-        }
+    let unscheduled = forks::UNSCHEDULED.map(|name| (name.to_owned(), None));
+    // Prysm only logs an error for a fork that it does not know, but exits if one that it knows has no version.
+    for (position, (name, epoch)) in past.into_iter().chain(later).chain(unscheduled).enumerate() {
         values.insert(format!("{name}_FORK_VERSION"), hex::encode_prefixed(forks::version(position)));
         if position > 0 {
             values.insert(format!("{name}_FORK_EPOCH"), epoch.unwrap_or(u64::MAX).to_string());

@@ -8,6 +8,8 @@ use crate::settings::{MAX_NUMBER, Settings, SettingsError, refuse};
 pub(crate) const PAST: [&str; 6] = ["GENESIS", "ALTAIR", "BELLATRIX", "CAPELLA", "DENEB", "ELECTRA"];
 /// The names of each later fork on the consensus layer and on the execution layer.
 const LATER: [(&str, &str); 3] = [("fulu", "osaka"), ("gloas", "amsterdam"), ("heze", "bogota")];
+/// The forks that the specification has named, and that cannot be scheduled yet.
+pub(crate) const UNSCHEDULED: [&str; 1] = ["IZAR"];
 const DEFAULT_FULU_EPOCH: u64 = 1;
 /// Execution clients know the names `bpo1` to `bpo5`.
 const MAX_BLOB_FORKS: usize = 5;

@@ -119,6 +119,9 @@ fn both_layers_get_the_same_schedule() {
         "ELECTRA_FORK_EPOCH: 0\nELECTRA_FORK_VERSION: 0x60001337",
         "FULU_FORK_EPOCH: 1",
         "GLOAS_FORK_EPOCH: 5",
+        "HEZE_FORK_EPOCH: 18446744073709551615\nHEZE_FORK_VERSION: 0x90001337",
+        "IZAR_FORK_VERSION: 0xa0001337",
+        "CHURN_LIMIT_QUOTIENT_GLOAS: 16",
         "CHURN_LIMIT_QUOTIENT: 32",
         "EJECTION_BALANCE: 31",
         "NEW_KEY: 0x01",
@@ -126,7 +129,7 @@ fn both_layers_get_the_same_schedule() {
     ] {
         assert!(yaml.contains(&format!("\n{lines}\n")), "{lines} is not in {yaml}");
     }
-    assert!(!yaml.contains("HEZE") && yaml.matches("EJECTION_BALANCE").count() == 1, "{yaml}");
+    assert_eq!(yaml.matches("EJECTION_BALANCE").count(), 1, "{yaml}");
 }
 
 #[test]
