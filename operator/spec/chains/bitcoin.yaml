@@ -15,6 +15,10 @@ spec:
   # The bound is an hour of blocks at the shortest `blockTime`, 10ms, plus those of `prepare`.
   losesRecentBlocks: true
   maxLostBlocks: 360150
+  # Bitcoin Core 32 accepts 16 connections by default, which the load alone would use. Older releases refuse the
+  # option as an argument, and ignore it in this file.
+  files:
+    data/bitcoin.conf: {text: "rpcmaxconnections=128\n"}
   # Without -whitelist, a transaction takes seconds to spread. By default, btcd does not speak the v2 transport.
   command: >-
     bitcoind -regtest -datadir=data -printtoconsole -listen=1 -bind={{ node.bind | at(18444) }} -v2transport=0
