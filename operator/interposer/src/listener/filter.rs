@@ -112,6 +112,12 @@ const DISK_RULES: &[Rule] = &[
     (libc::SYS_io_setup, &[]),
 ];
 
+/// A clone would put data into a file unseen. A program copies instead if it gets the error of a file system that cannot clone.
+const CLONE_RULES: &[Rule] = &[
+    (libc::SYS_ioctl, &[Equals(1, libc::FICLONE as i32)]),
+    (libc::SYS_ioctl, &[Equals(1, libc::FICLONERANGE as i32)]),
+];
+
 fn program(features: Features) -> Vec<sock_filter> {
     let instruction = |code: u32, k, jt, jf| sock_filter { code: code as u16, jt, jf, k };
     let load = |offset| instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset, 0, 0);
@@ -126,9 +132,16 @@ fn program(features: Features) -> Vec<sock_filter> {
         skip_unless(libc::BPF_JSET, X32_BIT, 1),
         report,
     ];
-    let groups =
-        [features.clock.then_some(CLOCK_RULES), features.disk.then_some(DISK_RULES), Some(EXEC_RULES)];
-    for (number, conditions) in groups.into_iter().flatten().flatten() {
+    let refuse = instruction(libc::BPF_RET, libc::SECCOMP_RET_ERRNO | libc::EOPNOTSUPP as u32, 0, 0);
+    let groups = [
+        features.clock.then_some((CLOCK_RULES, report)),
+        features.disk.then_some((DISK_RULES, report)),
+        features.disk.then_some((CLONE_RULES, refuse)),
+        Some((EXEC_RULES, report)),
+    ];
+    let rules =
+        groups.into_iter().flatten().flat_map(|(rules, action)| rules.iter().map(move |rule| (rule, action)));
+    for ((number, conditions), action) in rules {
         let mut rest = 2 * conditions.len() + 1;
         code.extend([load(NUMBER), skip_unless(libc::BPF_JEQ, *number as u32, rest)]);
         for condition in *conditions {
@@ -139,7 +152,7 @@ fn program(features: Features) -> Vec<sock_filter> {
             rest -= 2;
             code.extend([load(ARGUMENTS + 8 * index), skip_unless(test, value as u32, rest)]);
         }
-        code.push(report);
+        code.push(action);
     }
     code.push(instruction(libc::BPF_RET, libc::SECCOMP_RET_ALLOW, 0, 0));
     code

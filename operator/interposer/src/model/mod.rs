@@ -167,12 +167,16 @@ impl<F: Contents, K> Model<F, K> {
     /// Takes the file's present contents as durable, unless it is tracked already. A sync ends the tracking.
     pub fn track(&mut self, id: FileId, contents: F, now: Duration) -> Result<(), Gap> {
         if !self.is_tracked(id) {
-            let file =
-                if self.files.len() < MAX_FILES { DirtyFile::new(contents, now) } else { Err(Gap::Full) };
+            let file = if self.has_most_files() { Err(Gap::Full) } else { DirtyFile::new(contents, now) };
             let file = file.inspect_err(|_| self.keep(id))?;
             self.files.insert(id, file);
         }
         Ok(())
+    }
+
+    /// Returns whether no further file can be tracked.
+    pub fn has_most_files(&self) -> bool {
+        self.files.len() >= MAX_FILES
     }
 
     /// Announces a write to a tracked file.

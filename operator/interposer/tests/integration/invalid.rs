@@ -115,6 +115,13 @@ fn a_refused_call_matters_only_after_a_failure_of_a_node_that_needs_it() {
 }
 
 #[test]
+fn a_clone_fails_as_on_a_file_system_without_clones_and_excuses_nothing() {
+    let lab = Lab::new();
+    assert_eq!(lab.script("put f").ask("clone"), nix::libc::EOPNOTSUPP.into());
+    assert_eq!(lab.status().causes_after_failure(""), []);
+}
+
+#[test]
 fn a_program_that_cannot_be_traced_matters_only_to_a_clock_fault() {
     let lab = Lab::with(|config| config.data = None);
     let _guest = lab.script("put f, undumpable, child-syncs-f");

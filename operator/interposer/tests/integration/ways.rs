@@ -32,6 +32,7 @@ const WAYS: &[(&str, &str)] = &[
     ("unlink f, fsync .", "gone"),
     ("unlink f, open f, allocate 8192, write, fsync .", "zeros"),
     ("put f O_APPEND", "old"),
+    ("open f O_APPEND, RWF_NOAPPEND", "old"),
     ("put f, unlink f", "old"),
     ("put f, chmod 400", "old"),
     ("link f g, put f, fsync g", "new"),

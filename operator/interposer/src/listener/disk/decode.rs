@@ -248,7 +248,8 @@ impl Decoder<'_> {
             _ => (self.offset(fd, args[3])?, self.copied_length([args[0], args[1], args[4]])?),
         };
         let call_flags = if self.call.number == libc::SYS_pwritev2 { args[5] as i32 } else { 0 };
-        let appends = open_flags & libc::O_APPEND != 0 || call_flags & libc::RWF_APPEND != 0;
+        let appends = (open_flags & libc::O_APPEND != 0 && call_flags & libc::RWF_NOAPPEND == 0)
+            || call_flags & libc::RWF_APPEND != 0;
         // O_SYNC includes the bit of O_DSYNC.
         let syncs = open_flags & libc::O_DSYNC != 0 || call_flags & (libc::RWF_SYNC | libc::RWF_DSYNC) != 0;
         let start = if appends { file.metadata.len() } else { offset };

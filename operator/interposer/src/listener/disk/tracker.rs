@@ -361,8 +361,13 @@ impl Tracker {
         let Err(gap) = result else { return };
         // If the link is gone, the thread was killed before it could make the change.
         let Ok(path) = fs::read_link(link) else { return };
+        let has_most_files = self.model.has_most_files();
         self.model.keep(id);
         match gap {
+            Gap::Full if has_most_files => {
+                let why = format!("{MAX_FILES} other files have unsynced changes, which is the limit");
+                self.note_gap(CauseKind::UndoLogFull, &path, &why);
+            }
             Gap::Full => self.note_gap(CauseKind::UndoLogFull, &path, "no room for its old contents"),
             Gap::Unreadable => {
                 self.note_gap(CauseKind::UntrackedFile, &path, "its old contents cannot be read");

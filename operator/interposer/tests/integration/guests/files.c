@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
@@ -28,6 +29,10 @@ static long execute(const char *command, const char *first, const char *second) 
     ON("put") return execute("open", first, second) < 0 ? -1 : execute("write", "", "");
     ON("pwrite") return pwrite(fd, data, *second ? atol(second) : sizeof data, atol(first));
     ON("RWF_DSYNC") return pwritev2(fd, &(struct iovec){data, sizeof data}, 1, atol(first), RWF_DSYNC);
+    // The flag is 0x20 where the C library lacks its name. Linux before 6.9 refuses it, and then nothing is written.
+    ON("RWF_NOAPPEND") return pwritev2(fd, &(struct iovec){data, sizeof data}, 1, 0, 0x20) < 0 && errno != EOPNOTSUPP ? -1 : 0;
+    // Without a listener, the bad descriptor gives EBADF on every file system.
+    ON("clone") return ioctl(-1, _IOW(0x94, 9, int), fd);
     ON("splice-input") return mkfifo("input", 0666) ? -1 : splice(open("input", O_RDWR), 0, fd, 0, sizeof data, 0);
     ON("copy") return copy_file_range(open(first, O_RDONLY), 0, fd, 0, 1 << 30, 0);
     ON("fsync") return fsync(*first ? open(first, O_RDONLY) : fd);
