@@ -95,7 +95,7 @@ impl Lookup<'_> {
                 "it is not on this machine. Build it, or load it from an archive".to_owned(),
             ));
         };
-        let pulled = self.pull(name);
+        let pulled = self.pull(name, &name.version);
         if matches!(pulled, Err(Error::Unreachable { .. } | Error::RateLimited(_)))
             && let Some((image, digest)) = self.remembered(Source::Registry)?
         {
@@ -124,7 +124,7 @@ impl Lookup<'_> {
                 if let Some(image) = self.cache.open_digest(&found.id)? {
                     return Ok(image);
                 }
-                let image = engine.import(found, self.written, self.cache, self.progress)?;
+                let image = self.import(engine, found)?;
                 self.cache.update_names(|names| names.add_alias(&found.id, &image.key))?;
                 Ok(image)
             })?,
@@ -144,9 +144,24 @@ impl Lookup<'_> {
         self.remember(image, digest, engine.source)
     }
 
-    fn pull(&self, name: &Name) -> Result<Resolved, Error> {
+    /// Docker's containerd store may have dropped the blob of a layer that two images share, and then saves an
+    /// incomplete archive. The registry has the same image under its digest.
+    fn import(&self, engine: &Engine, found: &Inspected) -> Result<Image, Error> {
+        let imported = engine.import(found, self.written, self.cache, self.progress);
+        let name = self.name.as_ref().filter(|_| self.sources.registries);
+        match (imported, name.and_then(|name| Some((name, found.digest_in_registry(name)?)))) {
+            (Err(Error::Invalid(why)), Some((name, digest))) => {
+                self.progress
+                    .warn(&format!("{}'s copy of {} is pulled again: {why}", engine.source, self.written));
+                Ok(self.pull(name, &Version::Digest(digest))?.image)
+            }
+            (imported, _) => imported,
+        }
+    }
+
+    fn pull(&self, name: &Name, version: &Version) -> Result<Resolved, Error> {
         let registry = Registry::connect(name, self.sources, self.progress)?;
-        let digest = match &name.version {
+        let digest = match version {
             Version::Digest(digest) => Some(digest.clone()),
             Version::Tag(tag) => registry.digest_of(tag)?,
         };

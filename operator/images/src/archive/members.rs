@@ -1,10 +1,11 @@
-//! Random access to the files in an archive, which lists its manifest last. Nothing is extracted by name.
+//! Random access to the files in an archive, which lists its manifest last, or in a folder. Nothing is extracted by name.
 
 use std::collections::HashMap;
 use std::fs::File;
 use std::io::{self, Read, Seek, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use tar::EntryType;
 
@@ -17,7 +18,7 @@ const MEMBERS: u64 = 65_536;
 const NAME_BYTES: usize = 1024;
 const LINKS: usize = 8;
 
-enum Member {
+pub(super) enum Member {
     File {
         offset: u64,
         size: u64,
@@ -26,9 +27,9 @@ enum Member {
     Link(PathBuf),
 }
 
-pub(super) struct Members {
-    file: File,
-    by_path: HashMap<PathBuf, Member>,
+pub(super) enum Members {
+    Tar { file: Arc<File>, by_path: HashMap<PathBuf, Member> },
+    Folder(PathBuf),
 }
 
 impl Members {
@@ -57,23 +58,37 @@ impl Members {
             };
             by_path.insert(path, member);
         }
-        Ok(Self { file, by_path })
+        Ok(Self::Tar { file: Arc::new(file), by_path })
     }
 
     pub(super) fn has(&self, path: &Path) -> bool {
-        self.by_path.contains_key(path)
+        match self {
+            Self::Tar { by_path, .. } => by_path.contains_key(path),
+            Self::Folder(folder) => folder.join(clean(path)).is_file(),
+        }
     }
 
-    pub(super) fn open(&self, path: &Path) -> Result<Section<'_>, Error> {
-        let mut member = self.by_path.get(&clean(path));
-        for _ in 0..LINKS {
-            match member {
-                Some(&Member::File { offset, size }) => {
-                    return Ok(Section { file: &self.file, offset, left: size });
+    pub(super) fn open(&self, path: &Path) -> Result<Section, Error> {
+        match self {
+            Self::Tar { file, by_path } => {
+                let mut member = by_path.get(&clean(path));
+                for _ in 0..LINKS {
+                    match member {
+                        Some(&Member::File { offset, size }) => {
+                            return Ok(Section { file: Arc::clone(file), offset, left: size });
+                        }
+                        Some(Member::Link(target)) => member = by_path.get(target),
+                        None => break,
+                    }
                 }
-                Some(Member::Link(target)) => member = self.by_path.get(target),
-                None => break,
             }
+            Self::Folder(folder) if self.has(path) => {
+                let path = folder.join(clean(path));
+                let file = File::open(&path).cannot("open", &path)?;
+                let left = file.metadata().cannot("read", &path)?.len();
+                return Ok(Section { file: Arc::new(file), offset: 0, left });
+            }
+            Self::Folder(_) => {}
         }
         Err(Error::Invalid(format!("the archive lacks its file {}", printable(&path.to_string_lossy()))))
     }
@@ -115,19 +130,19 @@ fn spool(source: File, cache: &Cache, progress: &dyn Progress) -> Result<File, E
 }
 
 /// The content of one member.
-pub(super) struct Section<'a> {
-    file: &'a File,
+pub(super) struct Section {
+    file: Arc<File>,
     offset: u64,
     left: u64,
 }
 
-impl Section<'_> {
+impl Section {
     pub(super) fn len(&self) -> u64 {
         self.left
     }
 }
 
-impl Read for Section<'_> {
+impl Read for Section {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let wanted = self.left.min(buffer.len() as u64) as usize;
         let length = self.file.read_at(&mut buffer[..wanted], self.offset)?;

@@ -1,4 +1,4 @@
-//! Reads the images in an archive: that of `docker save` in both layouts, or an OCI archive.
+//! Reads the images in an archive: that of `docker save` in both layouts, or an OCI archive or folder.
 
 mod members;
 
@@ -22,7 +22,7 @@ use crate::{Cache, Error, Image, Listed, Progress, Source};
 const IMAGES: usize = 128;
 
 impl Cache {
-    /// Imports the images in an archive, which may be compressed, and returns them. They keep the names that
+    /// Imports the images in an archive, which may be compressed or unpacked, and returns them. They keep the names that
     /// the archive gives them, unless `name` replaces these.
     pub fn load(
         &self,
@@ -31,18 +31,22 @@ impl Cache {
         progress: &dyn Progress,
     ) -> Result<Vec<Listed>, Error> {
         let name = name.map(parse_tagged).transpose()?;
-        let file = File::open(archive).cannot("open", archive)?;
-        self.load_file(file, name.as_ref(), progress)
+        let opened = if archive.is_dir() {
+            Ok(Archive { members: Members::Folder(archive.to_owned()) })
+        } else {
+            Archive::open(File::open(archive).cannot("open", archive)?, self, progress)
+        };
+        opened
+            .and_then(|opened| self.import(&opened, name.as_ref(), progress))
             .map_err(|error| Error::Load { archive: archive.display().to_string(), source: Box::new(error) })
     }
 
-    fn load_file(
+    fn import(
         &self,
-        file: File,
+        archive: &Archive,
         name: Option<&Name>,
         progress: &dyn Progress,
     ) -> Result<Vec<Listed>, Error> {
-        let archive = Archive::open(file, self, progress)?;
         let images = archive.images(progress)?;
         let ids: BTreeSet<Digest> = images.iter().map(|image| image.config.id.clone()).collect();
         if name.is_some() && ids.len() > 1 {
@@ -71,7 +75,7 @@ impl Cache {
                         digest: None,
                     });
                 }
-                if let Some(digest) = &stored.digest {
+                for digest in &stored.digests {
                     names.add_alias(digest, id);
                 }
             })?;
@@ -99,8 +103,8 @@ pub(crate) struct Archive {
 /// An image in an archive.
 pub(crate) struct Stored {
     names: Vec<String>,
-    /// The verified digest of its manifest or index, which only an OCI archive has.
-    digest: Option<Digest>,
+    /// The verified digests of its manifests or indexes, which only an archive with index.json has.
+    digests: Vec<Digest>,
     config: Config,
     layers: Vec<PathBuf>,
 }
@@ -132,21 +136,38 @@ impl Archive {
         if self.members.has(manifest) {
             let entries: Vec<Saved> =
                 documents::parse("manifest.json", &self.members.document(manifest)?, None)?;
-            for_host(entries, |entry| self.docker_image(entry), progress)
+            let mut images = for_host(entries, |entry| self.docker_image(entry), progress)?;
+            if self.members.has(index) {
+                // An entry that cannot be followed is for another platform, or is one of those manifests.
+                let listed =
+                    self.index()?.into_iter().take(IMAGES).filter_map(|entry| self.oci_image(entry).ok());
+                for other in listed {
+                    if let Some(image) = images.iter_mut().find(|image| image.config.id == other.config.id) {
+                        image.digests.extend(other.digests);
+                        image.names.extend(other.names);
+                    }
+                }
+            }
+            Ok(images)
         } else if self.members.has(index) {
-            let index: Listing = documents::parse("index.json", &self.members.document(index)?, None)?;
-            for_host(index.manifests.unwrap_or_default(), |entry| self.oci_image(entry), progress)
+            for_host(self.index()?, |entry| self.oci_image(entry), progress)
         } else {
             let text = "it has neither manifest.json nor index.json. Create it with `docker save`, not `docker export`";
             Err(Error::Invalid(text.to_owned()))
         }
     }
 
+    fn index(&self) -> Result<Vec<Descriptor>, Error> {
+        let index: Listing =
+            documents::parse("index.json", &self.members.document(Path::new("index.json"))?, None)?;
+        Ok(index.manifests.unwrap_or_default())
+    }
+
     fn docker_image(&self, entry: Saved) -> Result<Stored, Error> {
         let digest = entry.config.file_stem().and_then(|stem| Digest::parse(stem.to_str()?));
         Ok(Stored {
             names: entry.repo_tags.unwrap_or_default(),
-            digest: None,
+            digests: Vec::new(),
             config: Config::parse(self.members.document(&entry.config)?, digest.as_ref())?,
             layers: entry.layers.unwrap_or_default(),
         })
@@ -162,7 +183,7 @@ impl Archive {
         });
         Ok(Stored {
             names: name.into_iter().collect(),
-            digest: Some(entry.digest),
+            digests: vec![entry.digest],
             config: Config::parse(fetch(&manifest.config)?, Some(&manifest.config))?,
             layers: manifest.layers.iter().map(|layer| blob_path(&layer.digest)).collect(),
         })

@@ -41,6 +41,24 @@ fn dockers_manifest_takes_precedence_over_the_oci_index() {
 }
 
 #[test]
+fn an_image_in_both_lists_is_found_by_its_tag_and_its_digest_also_in_a_folder() {
+    let built = version("1");
+    let index = json!({"manifests": [descriptor(&built.manifest())]}).to_string();
+    let archive = built.add_to(tar()).blob(&built.manifest()).file("index.json", index);
+    let archive =
+        archive.file("manifest.json", json!([built.manifest_entry(&["chain:v1"])]).to_string()).end();
+    for name in ["archive.tar", "folder"] {
+        let lab = Lab::new();
+        lab.write("archive.tar", &archive);
+        ::tar::Archive::new(&archive[..]).unpack(lab.path("folder")).unwrap();
+        lab.load_from(&lab.path(name), None).unwrap();
+        for image in ["chain:v1".to_owned(), format!("chain:v1@{}", digest(&built.manifest()))] {
+            assert_eq!(lab.resolve(&image).unwrap().image.id, built.id(), "{image} from {name}");
+        }
+    }
+}
+
+#[test]
 fn an_oci_archive_provides_a_name_and_a_digest() {
     let built = version("1");
     for (annotation, names) in [("localhost/chain:v1", &["localhost/chain:v1"][..]), ("v1", &[])] {

@@ -50,6 +50,24 @@ fn an_image_is_saved_once_even_if_its_id_is_not_that_of_its_configuration() {
 }
 
 #[test]
+fn an_incomplete_copy_is_pulled_by_its_digest_even_if_the_tag_has_moved() {
+    let (mut lab, built) = (Lab::with_registries(), version("1"));
+    let store = Store::of(&built);
+    store.push(&version("2"));
+    let server = store.serve();
+    let (name, pushed) = (server.name(), digest(&built.manifest()));
+    add_engine(
+        &mut lab,
+        &built,
+        &json!({"Id": pushed, "RepoTags": [name], "RepoDigests": [format!("{name}@{pushed}")]}),
+    );
+    let manifest = json!([built.manifest_entry(&[])]).to_string();
+    lab.write("engine.save", crate::build::tar().file("manifest.json", manifest).end());
+    assert_eq!(lab.resolve(&name).unwrap().image.id, built.id());
+    assert!(lab.warnings().contains("is pulled again: the archive lacks its file"));
+}
+
+#[test]
 fn an_engines_loose_match_is_not_accepted() {
     let (mut lab, built) = (Lab::new(), version("1"));
     add_engine(&mut lab, &built, &json!({"Id": built.id(), "RepoTags": ["a.test/their/chain:latest"]}));

@@ -79,7 +79,11 @@ impl Lab {
     }
 
     pub fn load(&self, archive: &[u8], name: Option<&str>) -> Result<Vec<Listed>, Error> {
-        self.cache.load(&self.write("archive", archive), name, &self.seen)
+        self.load_from(&self.write("archive", archive), name)
+    }
+
+    pub fn load_from(&self, path: &Path, name: Option<&str>) -> Result<Vec<Listed>, Error> {
+        self.cache.load(path, name, &self.seen)
     }
 
     pub fn unpack(&self, image: &Built) -> Result<Image, Error> {

@@ -66,8 +66,15 @@ impl SearchPath {
             return format!("{file} in the image is not an executable file; check its mode").into();
         }
         let folders: Vec<_> = self.0.iter().map(|folder| folder.to_string_lossy()).collect();
-        let place = if name.contains('/') { String::new() } else { format!(" in {}", folders.join(":")) };
-        let message = format!("the image has no such program{place}; {REMEDY}");
+        let message = match name.find('/') {
+            None => format!("the image has no such program in {}; {REMEDY}", folders.join(":")),
+            Some(0) => format!("the image has no such program; {REMEDY}"),
+            Some(_) => {
+                "the node's folder has no such program. A relative path starts there, and not in the image's \
+                        WORKDIR: write the absolute path"
+                    .to_owned()
+            }
+        };
         LaunchError { message, code: LaunchError::NOT_FOUND }
     }
 }
