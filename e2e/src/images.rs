@@ -91,8 +91,15 @@ impl Builder {
         };
         for (file, name) in files {
             copy(file, name);
-            for library in libraries_of(file) {
-                copy(&Path::new("/").join(&library), &library);
+            let libraries = libraries_of(file);
+            // An image has no ld.so.cache, so a library from elsewhere, such as a newer GCC's, goes beside libc.
+            let of_libc = libraries.iter().find_map(|library| library.strip_suffix("libc.so.6"));
+            for library in &libraries {
+                let elsewhere = library
+                    .rsplit_once('/')
+                    .filter(|_| library.starts_with("usr/local/") || library.starts_with("opt/"));
+                let place = of_libc.zip(elsewhere).map(|(folder, (_, name))| format!("{folder}{name}"));
+                copy(&Path::new("/").join(library), place.as_ref().unwrap_or(library));
             }
         }
         let dockerfile = format!("FROM scratch\nCOPY root /\nENTRYPOINT [\"/unused\"]\n{instructions}\n");
