@@ -109,8 +109,10 @@ fn a_bound_on_lost_blocks_is_positive_and_needs_the_declaration() {
 fn a_stored_bundled_chain_is_judged_by_the_current_rules() {
     for name in ["bitcoin", "litecoin", "clique"] {
         let (mut testnet, _) = read(&format!("chain: {{name: {name}}},"), "").unwrap();
-        let current = netsplit_spec::bundled::find(name).unwrap().declaration();
-        let mut stored = netsplit_spec::Declaration::clone(&current);
+        let mut current = (*netsplit_spec::bundled::find(name).unwrap().declaration()).clone();
+        // Files decide no verdict, so a stored chain does not get the one that `bitcoin` has gained.
+        current.files.retain(|path, _| path != "data/bitcoin.conf");
+        let mut stored = current.clone();
         (stored.lowest_height, stored.grace_period, stored.max_lost_blocks) = (None, None, None);
         stored.parameters.clear();
         testnet.declaration = Some(stored.clone().into());
