@@ -116,6 +116,35 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
 }
 
 #[test]
+fn a_run_refuses_a_testnet_whose_program_it_would_find_elsewhere() {
+    let mut lab = Lab::new();
+    let node = format!("exec {} \"$@\"", programs().join("netsplit-node").display());
+    for (folder, build) in [("first", 1), ("copy", 1), ("second", 2)] {
+        fs::create_dir(lab.work().join(folder)).unwrap();
+        let file = lab.work().join(folder).join("candidate");
+        fs::write(&file, format!("#!/bin/sh\n{node} # build {build}\n")).unwrap();
+        fs::set_permissions(file, fs::Permissions::from_mode(0o755)).unwrap();
+    }
+    let select = |lab: &mut Lab, folder: &str| {
+        let path = format!("{}:{}", lab.work().join(folder).display(), std::env::var("PATH").unwrap());
+        lab.set("PATH", path.as_ref());
+    };
+    select(&mut lab, "first");
+    lab.ok(&["up", "-f", &lab.write("mixed.yaml", &TESTNET.edited("./old", "candidate")), "--detach"]);
+    let file = experiment(&lab, "", "agreement");
+    select(&mut lab, "second");
+    let refused = lab.run(&["run", &file]);
+    assert!(
+        refused.code == Some(exit::USAGE) && refused.stderr.contains("`candidate` is now"),
+        "{refused:#?}"
+    );
+    select(&mut lab, "copy");
+    lab.passes(&file);
+    lab.ok(&["down"]);
+    lab.assert_nothing_left();
+}
+
+#[test]
 fn a_sidecar_that_crashes_fails_the_run() {
     let lab = Lab::new();
     script(&lab, "old", &format!("exec {} \"$@\"", programs().join("netsplit-node").display()));

@@ -66,6 +66,7 @@ impl TestnetDir {
             self.addresses_file(),
             self.genesis_file(),
             self.images_file(),
+            self.programs_file(),
             self.layers(),
             self.observe_file(),
             self.targets_file(),
@@ -117,6 +118,11 @@ impl TestnetDir {
     /// Returns the path of the file that pins each of the testnet's image names to one image.
     pub fn images_file(&self) -> PathBuf {
         self.root.join("images.json")
+    }
+
+    /// Returns the file that says where the running testnet has found each of the host's programs.
+    pub fn programs_file(&self) -> PathBuf {
+        self.root.join("programs.json")
     }
 
     /// Returns the directory with the writable layers of the nodes that run in images.

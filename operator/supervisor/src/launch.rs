@@ -1,11 +1,14 @@
 //! Prepares the files and commands that local nodes start with. They come from the chain, and are completed
 //! with the paths of this machine's programs and the output of the chain's setup ceremony.
 
+use std::collections::BTreeMap;
+
 use anyhow::{Context as _, Result};
 use netsplit_backend::NodePlace;
 use netsplit_backend_local::{LocalBackend, LocalConfig};
 use netsplit_chain_api::{Ceremony, Chain, NodeArtifacts, NodeHost};
 use netsplit_engine::for_backend;
+use netsplit_host::paths::TestnetDir;
 use netsplit_plan::TestnetPlan;
 use netsplit_spec::Interpose;
 
@@ -68,8 +71,10 @@ fn use_host_programs(
     nodes: &mut [NodeArtifacts],
     mut ceremony: Option<&mut Ceremony>,
 ) -> Result<()> {
+    let mut paths = BTreeMap::new();
     for program in chain.programs(plan)? {
         let found = programs::find(&program, config)?;
+        paths.insert(program.name.clone(), found.clone());
         let found = found.to_str().with_context(|| format!("{} is not UTF-8", found.display()))?;
         let steps = ceremony.as_deref_mut().into_iter().flat_map(Ceremony::commands);
         let firsts = nodes
@@ -79,5 +84,5 @@ fn use_host_programs(
             .filter_map(|words| words.first_mut());
         firsts.filter(|first| **first == program.name).for_each(|first| found.clone_into(first));
     }
-    Ok(())
+    programs::record(&TestnetDir::at(&config.state_dir)?, &paths)
 }

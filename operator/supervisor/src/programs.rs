@@ -1,6 +1,7 @@
 //! Finds the programs that nodes run, and checks that they can start.
 
 use std::{
+    collections::BTreeMap,
     ffi::{OsStr, OsString},
     fs::File,
     io::{ErrorKind, Read as _},
@@ -16,6 +17,7 @@ use std::{
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use netsplit_backend_local::LocalConfig;
 use netsplit_chain_api::Program;
+use netsplit_host::{disk, paths::TestnetDir};
 use nix::{
     fcntl::{FcntlArg, OFlag, fcntl},
     sys::signal::{Signal, killpg},
@@ -42,6 +44,23 @@ pub fn find_and_try(program: &Program, config: &LocalConfig) -> Result<PathBuf> 
         try_start(&file)?;
     }
     Ok(file)
+}
+
+/// Stores the path of each program of a testnet, by its name.
+pub(crate) fn record(dir: &TestnetDir, paths: &BTreeMap<String, PathBuf>) -> Result<()> {
+    let file = dir.programs_file();
+    disk::replace(&file, &serde_json::to_vec(paths)?)
+        .with_context(|| format!("cannot write {}", file.display()))
+}
+
+/// Returns the paths with which a testnet was started. A testnet in images has none.
+pub fn recorded(dir: &TestnetDir) -> Result<BTreeMap<String, PathBuf>> {
+    let file = dir.programs_file();
+    let bytes = match std::fs::read(&file) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(BTreeMap::new()),
+        read => read.with_context(|| format!("cannot read {}", file.display()))?,
+    };
+    serde_json::from_slice(&bytes).with_context(|| format!("{} is malformed", file.display()))
 }
 
 fn find_given(program: &Program, given: Option<(&str, OsString)>, config: &LocalConfig) -> Result<PathBuf> {

@@ -164,6 +164,10 @@ async fn make_ready(
 /// Fails if a program, a script or an image is no longer the one that the nodes run.
 pub async fn ensure_same_software(found: &Found, testnet: &Testnet, experiment: &Experiment) -> Result<()> {
     rebuilt::ensure_programs_unchanged(experiment, testnet, &found.state.nodes)?;
+    // Only the nodes of this machine have a process ID.
+    if !testnet.in_images && found.state.nodes.iter().any(|node| node.pid != 0) {
+        rebuilt::ensure_same_lookup(found.name(), testnet)?;
+    }
     images::ensure_unchanged(&found.state, testnet, experiment).await
 }
 

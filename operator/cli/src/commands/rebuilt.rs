@@ -1,4 +1,4 @@
-//! Detects programs and scripts that have changed on disk since their nodes started.
+//! Detects programs and scripts that have changed on disk since their nodes started, or that are now found elsewhere.
 
 use std::{
     collections::BTreeSet,
@@ -6,8 +6,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail};
 use netsplit_backend_local::{LocalConfig, digest};
+use netsplit_host::paths::TestnetDir;
 use netsplit_plan::plan_testnet;
 use netsplit_proto::control::Node;
 use netsplit_spec::{Experiment, FaultKind, Testnet};
@@ -34,6 +35,31 @@ pub fn ensure_programs_unchanged(experiment: &Experiment, testnet: &Testnet, nod
                 "cannot read {file} ({error}), so the verdict might be about an old version of it: restore that \
                  file, or run `netsplit stop` and `netsplit up` to start the nodes anew"
             ))),
+        }
+    }
+    Ok(())
+}
+
+/// Fails if this command's `PATH` or variables select another build of a program than the testnet's did. A command
+/// that finds none has selected nothing.
+pub fn ensure_same_lookup(name: &str, testnet: &Testnet) -> Result<()> {
+    let recorded = programs::recorded(&TestnetDir::of(name)?)?;
+    let config = LocalConfig::new(PathBuf::new())?;
+    let digest_of = |file: &Path| {
+        File::open(file).and_then(digest).with_context(|| format!("cannot read {}", file.display()))
+    };
+    for program in crate::chains::programs(testnet)? {
+        let Some((old, new)) = recorded.get(&program.name).zip(programs::find(&program, &config).ok()) else {
+            continue;
+        };
+        if *old != new && (!old.exists() || digest_of(old)? != digest_of(&new)?) {
+            bail!(Usage(format!(
+                "`{}` is now {}, but testnet `{name}` was started with {}, so the verdict would be about that one: to \
+                 use the new one, run `netsplit stop` and `netsplit start`",
+                program.name,
+                new.display(),
+                old.display()
+            )));
         }
     }
     Ok(())
