@@ -38,7 +38,8 @@ fn the_command_line_moves_secrets_out_of_objects_and_still_compares_them() {
     testnet["nodes"][0]["env"] = json!({ "API_TOKEN": "hidden-token" });
     testnet["nodes"][0]["files"] = json!({ "own": { "template": "hidden-{{ node.name }}", "secret": true } });
     let fault = json!({ "at": "0s", "upgrade": ["v"], "to": { "env": { "NEXT_TOKEN": "hidden-next" } } });
-    let experiment = json!({ "testnet": "mock", "settle": "0s", "faults": [fault], "expect": ["agreement"] });
+    let expect = json!([{ "recover": { "within": "1m" } }]);
+    let experiment = json!({ "testnet": "mock", "settle": "0s", "faults": [fault], "expect": expect });
     let all = [document("Chain", &chain), document("Testnet", &testnet), document("Experiment", &experiment)];
     let path = lab.write("mock.yaml", &all.concat());
     lab.write("key.txt", "hidden-key");

@@ -41,7 +41,9 @@ fn a_chart_a_label_and_a_further_node_leave_the_only_validator_alone() {
     until_pending(&here, "container agent");
     patch(&here, OBJECT, &json!({ "labels": { "team": "chain" } }));
     until_pending(&here, "labels");
-    here.assert_chain_makes_progress("kept");
+    here.namespace.apply(&experiment("kept", "settle: 2s\n  expect: [{progress: {within: 1m}}]"));
+    let (phase, status) = here.verdict("kept");
+    assert_eq!(phase, "Passed", "{status}");
 
     // The validator would refuse the further node, so the testnet is no longer what its spec says.
     let scaled = Lab::on(here.cluster, &here.namespace.name).run(&["scale", "full=1"]);
