@@ -139,7 +139,9 @@ async fn make_ready(
 ) -> Result<Found> {
     let current = found.handle.current_spec().await?;
     definition.map_or(Ok(()), |definition| definition.ensure_matches(&current, &target.command()))?;
-    ensure_same_images(target, &found).await?;
+    if target.kind() == Place::Machine {
+        choice::ensure_same(&current)?;
+    }
     let given = definition.filter(|definition| definition.is_given).map(|definition| &definition.described);
     let testnet = given.map_or_else(|| current.clone(), |given| given.testnet.clone().inheriting(&current));
     if !request.overrides.is_empty() {
@@ -151,7 +153,7 @@ async fn make_ready(
     if checks::are_needed(experiment) {
         checks::ensure(experiment, &testnet, target.kind())?;
     }
-    interrupt.unless_signalled(ensure_same_software(&found, &testnet, experiment)).await??;
+    interrupt.unless_signalled(ensure_same_software(target, &found, &testnet, experiment)).await??;
     match given {
         // The handle may have a copy of the earlier spec.
         Some(given) if with_file(&found, &given.file, &given.testnet).await? => {
@@ -162,10 +164,14 @@ async fn make_ready(
 }
 
 /// Fails if a program, a script or an image is no longer the one that the nodes run.
-pub async fn ensure_same_software(found: &Found, testnet: &Testnet, experiment: &Experiment) -> Result<()> {
+pub async fn ensure_same_software(
+    target: &dyn Target,
+    found: &Found,
+    testnet: &Testnet,
+    experiment: &Experiment,
+) -> Result<()> {
     rebuilt::ensure_programs_unchanged(experiment, testnet, &found.state.nodes)?;
-    // Only the nodes of this machine have a process ID.
-    if !testnet.in_images && found.state.nodes.iter().any(|node| node.pid != 0) {
+    if target.kind() == Place::Machine && !testnet.in_images {
         rebuilt::ensure_same_lookup(found.name(), testnet)?;
     }
     images::ensure_unchanged(&found.state, testnet, experiment).await

@@ -132,8 +132,9 @@ impl Plan {
                 // Later experiments are checked in their turn, because an upgrade may change what the nodes run.
                 TestnetSource::Running(definition) if is_sound && running.insert(&job.testnet.name) => {
                     if let Some(found) = self.problems.note(target.get(&job.testnet.name).await).flatten() {
-                        self.problems
-                            .note(apply::ensure_same_software(&found, &job.testnet, experiment).await);
+                        self.problems.note(
+                            apply::ensure_same_software(target, &found, &job.testnet, experiment).await,
+                        );
                         if let Some(definition) = definition {
                             self.problems.note(definition.ensure_not_upgraded(
                                 &found,
