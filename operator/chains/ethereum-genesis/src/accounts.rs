@@ -1,13 +1,15 @@
-//! The accounts of the execution layer's genesis. `contracts/README.md` names the sources of the contracts.
+//! The accounts of the execution layer's genesis. `contracts/README.md` names the source of the deposit contract.
 
 use std::collections::BTreeMap;
 
+use alloy_eips::{eip2935, eip4788, eip7002, eip7251, eip8282};
 use alloy_primitives::{Address, U256, address, hex};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use crate::{
-    settings::{SettingsError, refuse},
+    forks,
+    settings::{Settings, SettingsError, refuse},
     sha256,
 };
 
@@ -32,37 +34,26 @@ impl Account {
     }
 }
 
-pub(crate) fn with_system_contracts(accounts: &Accounts) -> Accounts {
-    // A queue of requests refuses them until the first block has cleared this value.
+pub(crate) fn with_system_contracts(settings: &Settings) -> Accounts {
+    // A queue of requests refuses them until the first block of its fork has cleared this value.
     let inhibitor = || Storage::from([([0; 32], [0xff; 32])]);
-    let contracts = [
-        (
-            address!("000f3df6d732807ef1319fb7b8bb8522d0beac02"),
-            include_str!("../contracts/eip-4788.hex"),
-            Storage::new(),
-        ),
-        (
-            address!("0000f90827f1c53a10cb7a02335b175320002935"),
-            include_str!("../contracts/eip-2935.hex"),
-            Storage::new(),
-        ),
-        (
-            address!("00000961ef480eb55e80d19ad83579a64c007002"),
-            include_str!("../contracts/eip-7002.hex"),
-            inhibitor(),
-        ),
-        (
-            address!("0000bbddc7ce488642fb579f8b00f3a590007251"),
-            include_str!("../contracts/eip-7251.hex"),
-            inhibitor(),
-        ),
-        (DEPOSIT_CONTRACT, include_str!("../contracts/deposit.hex"), deposit_storage()),
+    let deposit_code = hex::decode(include_str!("../contracts/deposit.hex").trim()).expect("the file is hex");
+    let mut contracts: Vec<(Address, &[u8], Storage)> = vec![
+        (eip4788::BEACON_ROOTS_ADDRESS, &eip4788::BEACON_ROOTS_CODE, Storage::new()),
+        (eip2935::HISTORY_STORAGE_ADDRESS, &eip2935::HISTORY_STORAGE_CODE, Storage::new()),
+        (eip7002::WITHDRAWAL_REQUEST_PREDEPLOY_ADDRESS, &eip7002::WITHDRAWAL_REQUEST_PREDEPLOY_CODE, inhibitor()),
+        (eip7251::CONSOLIDATION_REQUEST_PREDEPLOY_ADDRESS, &eip7251::CONSOLIDATION_REQUEST_PREDEPLOY_CODE, inhibitor()),
+        (DEPOSIT_CONTRACT, &deposit_code, deposit_storage()),
     ];
-    let contracts = contracts.map(|(address, code, storage)| {
-        let code = hex::decode(code.trim()).expect("the files of the contracts are hex");
-        (address.into_array(), Account { nonce: 1, code, storage, ..Account::default() })
+    // Each block of Gloas calls these two, and is invalid without them.
+    if forks::epoch_of(settings, "gloas").is_some() {
+        contracts.push((eip8282::BUILDER_DEPOSIT_CONTRACT_ADDRESS, &eip8282::BUILDER_DEPOSIT_CONTRACT_CODE, Storage::new()));
+        contracts.push((eip8282::BUILDER_EXIT_CONTRACT_ADDRESS, &eip8282::BUILDER_EXIT_CONTRACT_CODE, inhibitor()));
+    }
+    let contracts = contracts.into_iter().map(|(address, code, storage)| {
+        (address.into_array(), Account { nonce: 1, code: code.to_vec(), storage, ..Account::default() })
     });
-    contracts.into_iter().chain(accounts.clone()).collect()
+    contracts.chain(settings.accounts.clone()).collect()
 }
 
 /// Returns the contract's `zero_hashes`, the roots of empty trees. They follow its `branch` and `deposit_count`.

@@ -47,10 +47,12 @@ pub(crate) struct Fork {
 }
 
 pub(crate) fn later(settings: &Settings) -> [Fork; LATER.len()] {
-    LATER.map(|(name, execution_name)| {
-        let default = (name == "fulu").then_some(DEFAULT_FULU_EPOCH);
-        Fork { name, execution_name, epoch: settings.forks.get(name).copied().unwrap_or(default) }
-    })
+    LATER.map(|(name, execution_name)| Fork { name, execution_name, epoch: epoch_of(settings, name) })
+}
+
+/// Returns the epoch of a fork after Electra, or `None` if it never happens.
+pub(crate) fn epoch_of(settings: &Settings, name: &str) -> Option<u64> {
+    settings.forks.get(name).copied().unwrap_or((name == "fulu").then_some(DEFAULT_FULU_EPOCH))
 }
 
 /// Returns the version of the fork with this position among all forks. Prysm refuses a version that a public

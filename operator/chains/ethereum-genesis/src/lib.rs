@@ -55,7 +55,7 @@ impl File {
 pub fn generate(settings: &Settings) -> Result<Genesis, SettingsError> {
     settings.check()?;
     let keys = keystores::derive_keys(&settings.seed, settings.key_count() as u32);
-    let accounts = accounts::with_system_contracts(&settings.accounts);
+    let accounts = accounts::with_system_contracts(settings);
     let block = execution::Block::new(settings, &accounts);
     let public_keys: Vec<_> = keys.iter().map(|key| key.public).collect();
     let state = beacon::State::new(settings, &block, &public_keys);

@@ -133,6 +133,17 @@ fn both_layers_get_the_same_schedule() {
 }
 
 #[test]
+fn gloas_brings_the_contracts_that_its_blocks_call() {
+    let mut settings = settings(Preset::Minimal);
+    settings.forks.insert("gloas".to_owned(), Some(5));
+    let accounts = accounts::with_system_contracts(&settings);
+    let deposits = &accounts[&hex!("0000bff46984e3725691fa540a8c7589300d8282")];
+    let exits = &accounts[&hex!("000064d678505ad48f8ccb093bc65613800e8282")];
+    assert!(!deposits.code.is_empty() && !exits.code.is_empty());
+    assert_eq!([deposits.storage.get(&[0; 32]), exits.storage.get(&[0; 32])], [None, Some(&[0xff; 32])]);
+}
+
+#[test]
 fn unusable_settings_are_refused() {
     fn fork(settings: &mut Settings, name: &str, epoch: Option<u64>) {
         settings.forks.insert(name.to_owned(), epoch);
@@ -206,8 +217,9 @@ proptest! {
         let accounts = accounts.into_iter().map(|(address, (balance, nonce, code, storage))| {
             (address, Account { balance, nonce, code, storage })
         });
-        let accounts = accounts::with_system_contracts(&accounts.collect());
-        let json: Json = serde_json::from_str(&execution::genesis_json(&settings(Preset::Minimal), &accounts)).unwrap();
+        let settings = Settings { accounts: accounts.collect(), ..settings(Preset::Minimal) };
+        let accounts = accounts::with_system_contracts(&settings);
+        let json: Json = serde_json::from_str(&execution::genesis_json(&settings, &accounts)).unwrap();
         prop_assert_eq!(parse_accounts(&json["alloc"].to_string()).unwrap(), accounts);
     }
 }
