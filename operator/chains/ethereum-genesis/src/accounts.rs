@@ -41,14 +41,30 @@ pub(crate) fn with_system_contracts(settings: &Settings) -> Accounts {
     let mut contracts: Vec<(Address, &[u8], Storage)> = vec![
         (eip4788::BEACON_ROOTS_ADDRESS, &eip4788::BEACON_ROOTS_CODE, Storage::new()),
         (eip2935::HISTORY_STORAGE_ADDRESS, &eip2935::HISTORY_STORAGE_CODE, Storage::new()),
-        (eip7002::WITHDRAWAL_REQUEST_PREDEPLOY_ADDRESS, &eip7002::WITHDRAWAL_REQUEST_PREDEPLOY_CODE, inhibitor()),
-        (eip7251::CONSOLIDATION_REQUEST_PREDEPLOY_ADDRESS, &eip7251::CONSOLIDATION_REQUEST_PREDEPLOY_CODE, inhibitor()),
+        (
+            eip7002::WITHDRAWAL_REQUEST_PREDEPLOY_ADDRESS,
+            &eip7002::WITHDRAWAL_REQUEST_PREDEPLOY_CODE,
+            inhibitor(),
+        ),
+        (
+            eip7251::CONSOLIDATION_REQUEST_PREDEPLOY_ADDRESS,
+            &eip7251::CONSOLIDATION_REQUEST_PREDEPLOY_CODE,
+            inhibitor(),
+        ),
         (DEPOSIT_CONTRACT, &deposit_code, deposit_storage()),
     ];
     // Each block of Gloas calls these two, and is invalid without them.
     if forks::epoch_of(settings, "gloas").is_some() {
-        contracts.push((eip8282::BUILDER_DEPOSIT_CONTRACT_ADDRESS, &eip8282::BUILDER_DEPOSIT_CONTRACT_CODE, Storage::new()));
-        contracts.push((eip8282::BUILDER_EXIT_CONTRACT_ADDRESS, &eip8282::BUILDER_EXIT_CONTRACT_CODE, inhibitor()));
+        contracts.push((
+            eip8282::BUILDER_DEPOSIT_CONTRACT_ADDRESS,
+            &eip8282::BUILDER_DEPOSIT_CONTRACT_CODE,
+            Storage::new(),
+        ));
+        contracts.push((
+            eip8282::BUILDER_EXIT_CONTRACT_ADDRESS,
+            &eip8282::BUILDER_EXIT_CONTRACT_CODE,
+            inhibitor(),
+        ));
     }
     let contracts = contracts.into_iter().map(|(address, code, storage)| {
         (address.into_array(), Account { nonce: 1, code: code.to_vec(), storage, ..Account::default() })

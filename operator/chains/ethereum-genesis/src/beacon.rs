@@ -17,8 +17,9 @@ use self::containers::{
 use crate::{
     Preset, Settings,
     accounts::DEPOSIT_TREE_DEPTH,
+    duties,
     execution::{BASE_FEE, Block},
-    forks, sync_committee,
+    forks,
 };
 
 /// The balance of each validator, in gwei.
@@ -36,14 +37,22 @@ pub(crate) struct State {
 
 impl State {
     pub fn new(settings: &Settings, block: &Block, keys: &[PublicKey]) -> Self {
-        match settings.preset {
-            Preset::Minimal => encode::<64, 64, 64, 32>(settings, block, keys),
-            Preset::Mainnet => encode::<8_192, 65_536, 8_192, 512>(settings, block, keys),
+        match (settings.preset, forks::begins_at_fulu(settings)) {
+            (Preset::Minimal, false) => encode::<64, 64, 64, 32, 0>(settings, block, keys),
+            (Preset::Minimal, true) => encode::<64, 64, 64, 32, 16>(settings, block, keys),
+            (Preset::Mainnet, false) => encode::<8_192, 65_536, 8_192, 512, 0>(settings, block, keys),
+            (Preset::Mainnet, true) => encode::<8_192, 65_536, 8_192, 512, 64>(settings, block, keys),
         }
     }
 }
 
-fn encode<const ROOTS: usize, const MIXES: usize, const SLASHINGS: usize, const COMMITTEE: usize>(
+fn encode<
+    const ROOTS: usize,
+    const MIXES: usize,
+    const SLASHINGS: usize,
+    const COMMITTEE: usize,
+    const LOOKAHEAD: usize,
+>(
     settings: &Settings,
     block: &Block,
     keys: &[PublicKey],
@@ -52,14 +61,15 @@ fn encode<const ROOTS: usize, const MIXES: usize, const SLASHINGS: usize, const 
     let roots: Vec<Root> = validators.iter().map(|validator| validator.hash_tree_root(&Sha2Hasher)).collect();
     let validators_root = list_root(&roots, MAX_VALIDATORS);
     let committee = committee(settings.preset, keys, &block.hash.0);
-    let electra = forks::PAST.len() - 1;
-    let state = BeaconState::<ROOTS, MIXES, SLASHINGS, COMMITTEE> {
+    let proposer = |slot| duties::proposer(settings.preset, keys.len(), &block.hash.0, slot) as u64;
+    let fork = forks::PAST.len() - 1 + usize::from(forks::begins_at_fulu(settings));
+    let state = BeaconState::<ROOTS, MIXES, SLASHINGS, COMMITTEE, LOOKAHEAD> {
         genesis_time: settings.genesis_time,
         genesis_validators_root: validators_root,
         slot: 0,
         fork: Fork {
-            previous_version: forks::version(electra - 1),
-            current_version: forks::version(electra),
+            previous_version: forks::version(fork - 1),
+            current_version: forks::version(fork),
             epoch: 0,
         },
         latest_block_header: BlockHeader {
@@ -104,6 +114,7 @@ fn encode<const ROOTS: usize, const MIXES: usize, const SLASHINGS: usize, const 
         pending_deposits: Vec::new(),
         pending_partial_withdrawals: Vec::new(),
         pending_consolidations: Vec::new(),
+        proposer_lookahead: vector((0..).map(proposer)),
     };
     State { ssz: state.to_ssz(), validators_root }
 }
@@ -123,7 +134,7 @@ fn validator(key: &PublicKey) -> Validator {
 
 fn committee<const SIZE: usize>(preset: Preset, keys: &[PublicKey], mix: &Root) -> SyncCommittee<SIZE> {
     let members: Vec<&PublicKey> =
-        sync_committee::members(preset, keys.len(), mix).take(SIZE).map(|index| &keys[index]).collect();
+        duties::sync_committee(preset, keys.len(), mix).take(SIZE).map(|index| &keys[index]).collect();
     let aggregate = AggregatePublicKey::aggregate(&members, false).expect("a committee is not empty");
     SyncCommittee {
         pubkeys: vector(members.iter().map(|key| key.compress())),

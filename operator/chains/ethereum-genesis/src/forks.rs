@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::settings::{MAX_NUMBER, Settings, SettingsError, refuse};
 
-/// The forks that have happened at the genesis, by their names in config.yaml.
+/// The forks that have happened at every genesis, by their names in config.yaml.
 pub(crate) const PAST: [&str; 6] = ["GENESIS", "ALTAIR", "BELLATRIX", "CAPELLA", "DENEB", "ELECTRA"];
 /// The names of each later fork on the consensus layer and on the execution layer.
 const LATER: [(&str, &str); 3] = [("fulu", "osaka"), ("gloas", "amsterdam"), ("heze", "bogota")];
@@ -55,6 +55,10 @@ pub(crate) fn epoch_of(settings: &Settings, name: &str) -> Option<u64> {
     settings.forks.get(name).copied().unwrap_or((name == "fulu").then_some(DEFAULT_FULU_EPOCH))
 }
 
+pub(crate) fn begins_at_fulu(settings: &Settings) -> bool {
+    epoch_of(settings, "fulu") == Some(0)
+}
+
 /// Returns the version of the fork with this position among all forks. Prysm refuses a version that a public
 /// network or a preset has.
 pub(crate) fn version(position: usize) -> [u8; 4] {
@@ -73,7 +77,9 @@ pub(crate) fn check(settings: &Settings) -> Result<(), SettingsError> {
     let mut previous = ("electra", Some(0));
     for Fork { name, epoch, .. } in &forks {
         let problem = match (*epoch, previous) {
-            (Some(0), _) => "but the genesis is at Electra: write 1 or more".to_owned(),
+            (Some(0), _) if *name != "fulu" => {
+                "but the genesis can be at Fulu at most: write 1 or more".to_owned()
+            }
             (Some(epoch), _) if settings.time_of(epoch) > MAX_NUMBER => {
                 "which is too far ahead: write `never`".to_owned()
             }

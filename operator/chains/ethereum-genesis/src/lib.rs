@@ -1,20 +1,20 @@
 //! Makes the genesis of an Ethereum testnet: the files of both layers, and the validators' keystores. This
 //! crate is pure, so the same [`Settings`] always give the same bytes.
 //!
-//! The chain begins at the Electra fork, and the clients carry out all later forks. A new fork therefore needs
-//! only a row in `forks.rs`.
+//! The chain begins at the Electra or the Fulu fork, and the clients carry out all later forks. A new fork
+//! therefore needs only a row in `forks.rs`.
 //!
 //! Use it only for testnets. The keys follow from a seed, and the keystores barely protect them.
 
 mod accounts;
 mod beacon;
 mod config;
+mod duties;
 mod execution;
 mod forks;
 mod keystores;
 mod preset;
 mod settings;
-mod sync_committee;
 #[cfg(test)]
 mod tests;
 

@@ -28,7 +28,7 @@ impl Preset {
         self.choose(4, 16)
     }
 
-    /// Returns `hash_tree_root(BeaconBlockBody())` of Electra, which depends on the limits of the body's lists.
+    /// Returns `hash_tree_root(BeaconBlockBody())` of Electra and Fulu, which depends on the limits of the body's lists.
     pub(crate) fn empty_body_root(self) -> [u8; 32] {
         self.choose(
             hex!("df89c8202680d48494ded9d70338458aa3f056a8e85e109e271d218552149b14"),

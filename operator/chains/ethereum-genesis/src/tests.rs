@@ -4,6 +4,7 @@
 //! * py-evm got the same code and storage from the deposit contract's constructor.
 //! * The executable consensus specification (`eth-consensus-specs` 1.7.0a13) built the same state from the
 //!   block and the public keys, and took it across the Fulu fork with blocks signed by the keystores' keys.
+//! * Its version 1.7.8 made the states at Fulu from those at Electra, except for the versions of the forks.
 
 use std::collections::BTreeMap;
 
@@ -64,6 +65,19 @@ fn both_layers_match_other_implementations() {
             "0x342ebfab80c4964ba15a7f961aa6a7c789a1831c602af1b4a3546808b537771b"
         );
         assert_eq!(text(&network, "genesis_validators_root.txt"), validators_root);
+        assert_eq!(hex::encode(sha256(&[bytes(&network, "genesis.ssz")])), state_digest);
+    }
+}
+
+#[test]
+fn a_genesis_at_fulu_has_its_first_proposers() {
+    for (preset, state_digest) in [
+        (Preset::Minimal, "c4ffcdd66123b491a36681c253ea8cfc058c75fbf86f8b3586b2d42bf35cb98a"),
+        (Preset::Mainnet, "72f0cfea9a27d9deba55a41baee948327f246bd8d4d9f9a5d0b4491d03e60fd4"),
+    ] {
+        let mut settings = settings(preset);
+        settings.forks.insert("fulu".to_owned(), Some(0));
+        let Genesis { network, .. } = generate(&settings).unwrap();
         assert_eq!(hex::encode(sha256(&[bytes(&network, "genesis.ssz")])), state_digest);
     }
 }
@@ -163,7 +177,7 @@ fn unusable_settings_are_refused() {
     refused(|it| it.keys_per_stake = 2, "6 validator keys, but the minimal preset needs 8");
     refused(|it| (it.stakes, it.keys_per_stake) = (vec![u32::MAX; 2], u32::MAX), "at most 16384");
     refused(|it| fork(it, "osaka", Some(1)), "unknown fork `osaka`");
-    refused(|it| fork(it, "fulu", Some(0)), "the genesis is at Electra");
+    refused(|it| fork(it, "gloas", Some(0)), "the genesis can be at Fulu at most");
     refused(|it| fork(it, "gloas", Some(u64::MAX)), "too far ahead");
     refused(|it| fork(it, "heze", Some(9)), "`heze` at epoch 9, before `gloas`");
     refused(|it| it.forks.extend([("fulu".into(), Some(2)), ("gloas".into(), Some(1))]), "before `fulu`");

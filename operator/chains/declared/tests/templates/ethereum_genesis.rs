@@ -102,7 +102,7 @@ fn a_step_that_cannot_work_is_refused_before_a_node_starts() {
         (START, "{chainId: 7, keysPerStake: 1}", "keysPerStake: gives 4 validator keys"),
         (START, "{chainId: 7, gasLimit: 1e6}", "gasLimit: gives `1e6`"),
         (START, "{chainId: 7, forks: {fulu: soon}}", "forks.fulu: gives `soon`"),
-        (START, "{chainId: 7, forks: {fulu: 0}}", "forks: has `fulu` at epoch 0"),
+        (START, "{chainId: 7, forks: {gloas: 0}}", "forks: has `gloas` at epoch 0"),
         (START, "{chainId: 7, blobSchedule: '[1]'}", "blobSchedule: cannot be read"),
         (&with_transfers(), "{chainId: 8}", "is 8, but `transfers.ethereum.chainId` is 7"),
     ] {

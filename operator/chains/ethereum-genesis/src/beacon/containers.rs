@@ -1,4 +1,4 @@
-//! The SSZ containers of Electra's `BeaconState`. The order of their fields is their encoding.
+//! The SSZ containers of the `BeaconState` of Electra and Fulu. The order of their fields is their encoding.
 
 use libssz_derive::{HashTreeRoot, SszEncode};
 use libssz_types::SszVector;
@@ -14,6 +14,7 @@ pub(super) struct BeaconState<
     const MIXES: usize,
     const SLASHINGS: usize,
     const COMMITTEE: usize,
+    const LOOKAHEAD: usize,
 > {
     pub genesis_time: u64,
     pub genesis_validators_root: Root,
@@ -52,6 +53,8 @@ pub(super) struct BeaconState<
     pub pending_deposits: EmptyList,
     pub pending_partial_withdrawals: EmptyList,
     pub pending_consolidations: EmptyList,
+    /// Only Fulu has this field. With a length of 0, it is not encoded.
+    pub proposer_lookahead: SszVector<u64, LOOKAHEAD>,
 }
 
 #[derive(SszEncode)]

@@ -1,14 +1,33 @@
-//! Chooses the first sync committee, as `get_next_sync_committee_indices` of Electra does at the genesis.
+//! Chooses the first sync committee and the first proposers, as the specification does at the genesis. All validators
+//! are active and have the same balance, and every RANDAO mix is the same.
 
 use crate::{Preset, beacon::BALANCE, sha256};
 
+const DOMAIN_BEACON_PROPOSER: [u8; 4] = [0, 0, 0, 0];
 const DOMAIN_SYNC_COMMITTEE: [u8; 4] = [7, 0, 0, 0];
 const MAX_EFFECTIVE_BALANCE: u64 = 2_048_000_000_000;
 
-/// Returns the endless sequence of the chosen validators, which may repeat. `mix` is the state's RANDAO mix.
-pub(crate) fn members(preset: Preset, validators: usize, mix: &[u8; 32]) -> impl Iterator<Item = usize> {
+/// Returns the endless sequence of the committee's members, as `get_next_sync_committee_indices` does.
+pub(crate) fn sync_committee(
+    preset: Preset,
+    validators: usize,
+    mix: &[u8; 32],
+) -> impl Iterator<Item = usize> {
     let next_epoch = 1_u64;
-    let seed = sha256(&[&DOMAIN_SYNC_COMMITTEE, &next_epoch.to_le_bytes(), mix]);
+    sample(preset, validators, sha256(&[&DOMAIN_SYNC_COMMITTEE, &next_epoch.to_le_bytes(), mix]))
+}
+
+/// Returns the proposer of a slot, as `get_beacon_proposer_indices` does.
+pub(crate) fn proposer(preset: Preset, validators: usize, mix: &[u8; 32], slot: u64) -> usize {
+    let epoch = slot / u64::from(preset.slots_per_epoch());
+    let of_epoch = sha256(&[&DOMAIN_BEACON_PROPOSER, &epoch.to_le_bytes(), mix]);
+    sample(preset, validators, sha256(&[&of_epoch, &slot.to_le_bytes()]))
+        .next()
+        .expect("the sequence is endless")
+}
+
+/// Draws validators by their balance, without an end. They may repeat.
+fn sample(preset: Preset, validators: usize, seed: [u8; 32]) -> impl Iterator<Item = usize> {
     let candidates = shuffle(preset, validators, &seed).into_iter().cycle();
     let draws = (0_u64..).flat_map(move |n| {
         let bytes = sha256(&[&seed, &n.to_le_bytes()]);
