@@ -3,17 +3,13 @@
 use std::{os::unix::process::CommandExt as _, path::PathBuf, process::Command};
 
 use crate::{
-    containers,
+    containers, home,
     image_root::Entry,
     interposition,
     launch::{MAIN_PROCESS, current_folder, find},
     launch_error::LaunchError,
     processes, upgrade,
 };
-
-/// The variables that would lead a program away from the home folder that it is given.
-pub(crate) const HOME_VARIABLES: [&str; 4] =
-    ["XDG_CONFIG_HOME", "XDG_DATA_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME"];
 
 #[derive(Clone, Default)]
 pub(crate) struct CommandLine {
@@ -49,7 +45,7 @@ impl CommandLine {
         if let Some(folder) = &self.folder {
             // Many programs write below HOME, which must not be the user's own.
             command.current_dir(folder).env("HOME", folder);
-            for inherited in HOME_VARIABLES {
+            for inherited in home::unset_variables(folder)? {
                 command.env_remove(inherited);
             }
         } else {

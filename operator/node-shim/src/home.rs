@@ -1,4 +1,5 @@
-//! Gives a node its own home folder even if its programs ignore `HOME`, and read /etc/passwd instead.
+//! Gives a node its own home folder even if its programs ignore `HOME`, and read /etc/passwd instead. It also keeps an
+//! image's variables from leading a node away from the files that it has there.
 
 use std::{fs, io, path::Path};
 
@@ -8,11 +9,45 @@ use nix::{
     unistd::getuid,
 };
 
-use crate::{image_root, launch::RECORDS};
+use crate::{
+    image_root,
+    launch::{RECORDS, write_atomically},
+};
 
 /// The variable with which a Chain or a group asks for this.
 const VARIABLE: &str = "NETSPLIT_ISOLATE_HOME";
 pub(crate) const USERS: &str = "/etc/passwd";
+/// The variables that replace a folder below `HOME`, with that folder.
+const XDG_FOLDERS: [(&str, &str); 4] = [
+    ("XDG_CONFIG_HOME", ".config"),
+    ("XDG_DATA_HOME", ".local/share"),
+    ("XDG_STATE_HOME", ".local/state"),
+    ("XDG_CACHE_HOME", ".cache"),
+];
+/// The file that lists the variables of an image which this node does not get.
+pub(crate) const UNSET_VARIABLES: &str = ".netsplit/unset-variables";
+
+/// Decides once which of an image's variables stay unset. Earlier releases unset all of [`XDG_FOLDERS`], so a node
+/// that they have stored has its files below `HOME`, and must go on finding them. A new node gets every variable.
+pub(crate) fn record_unset_variables(folder: &Path) -> io::Result<()> {
+    let record = folder.join(UNSET_VARIABLES);
+    if record.exists() {
+        return Ok(());
+    }
+    let used = XDG_FOLDERS.iter().filter(|(_, below)| folder.join(below).exists());
+    let names: Vec<&str> = used.map(|(name, _)| *name).collect();
+    write_atomically(folder, &record, 0o644, names.join("\n").as_bytes())
+}
+
+/// Returns the variables of an image that commands in this folder do not get.
+pub(crate) fn unset_variables(folder: &Path) -> Result<Vec<String>, String> {
+    let record = folder.join(UNSET_VARIABLES);
+    match fs::read_to_string(&record) {
+        Ok(names) => Ok(names.lines().map(str::to_owned).collect()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(format!("cannot read {}: {error}", record.display())),
+    }
+}
 
 /// Returns whether a node's environment asks for a home of its own in /etc/passwd.
 pub fn wants_own_home(environment: &[(String, String)]) -> bool {

@@ -22,7 +22,7 @@ use crate::{
     BY_SIGNAL,
     command_line::CommandLine,
     containers::Container,
-    image_root, interposition,
+    home, image_root, interposition,
     launch_error::LaunchError,
     launcher,
     member::Member,
@@ -284,6 +284,7 @@ impl Launch {
             wipe(folder).map_err(cannot("delete the node's data"))?;
             eprintln!("netsplit: this node starts without its data");
         }
+        home::record_unset_variables(folder).map_err(cannot("create a file"))?;
         let is_new = !folder.join("data").exists();
         let has_result = folder.join(RESULT_WRITTEN).exists();
         let wanted = self.files.iter().filter(|file| !has_result || folder.join(&file.path).exists());
@@ -299,7 +300,7 @@ impl Launch {
         for below in [RECORDS, "data"] {
             fs::create_dir_all(folder.join(below)).map_err(cannot("create a folder"))?;
         }
-        crate::home::isolate(&self.environment, folder)?;
+        home::isolate(&self.environment, folder)?;
         let mut patched = PatchedFiles::read(folder).map_err(cannot("read which files are patched"))?;
         for file in files.into_iter().filter(|file| !file.is_kept(folder)) {
             let written = patched.forget(&file.path).and_then(|()| file.write(folder));
@@ -457,9 +458,17 @@ fn wipe(folder: &Path) -> io::Result<()> {
             remove(&entry.path())?;
         }
     }
-    [READY, READY_SIDECARS, SPECIFIED_FILES, RESULT_WRITTEN, patches::RECORD, WIPE_MARKER]
-        .into_iter()
-        .try_for_each(|record| remove(&folder.join(record)))
+    [
+        READY,
+        READY_SIDECARS,
+        SPECIFIED_FILES,
+        RESULT_WRITTEN,
+        patches::RECORD,
+        home::UNSET_VARIABLES,
+        WIPE_MARKER,
+    ]
+    .into_iter()
+    .try_for_each(|record| remove(&folder.join(record)))
 }
 
 /// Makes the node in this folder start without its data the next time.

@@ -26,7 +26,7 @@ use super::{
     program::{Program, SearchPath},
     published_folder,
 };
-use crate::{command_line::HOME_VARIABLES, launch_error::LaunchError, processes, records};
+use crate::{home, launch_error::LaunchError, processes, records};
 
 /// The `PATH` that container runtimes give to an image without one.
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -163,8 +163,8 @@ impl Entry {
     ) -> Result<Command, String> {
         let pair = |(name, value): &(String, String)| (OsString::from(name), OsString::from(value));
         let mut variables = BTreeMap::from([("PATH".into(), DEFAULT_PATH.into())]);
-        variables
-            .extend(self.environment.iter().filter(|(name, _)| !HOME_VARIABLES.contains(&&**name)).map(pair));
+        let unset = home::unset_variables(folder)?;
+        variables.extend(self.environment.iter().filter(|(name, _)| !unset.contains(name)).map(pair));
         variables.insert("HOME".into(), folder.into());
         variables.extend(environment.iter().map(pair));
         let mut command = Command::new(program);

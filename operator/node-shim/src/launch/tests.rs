@@ -137,3 +137,25 @@ fn what_a_node_deletes_of_a_ceremonys_result_returns_only_with_new_data() {
         assert_eq!(start(), [true; 3]);
     }
 }
+
+#[test]
+fn only_a_node_that_was_stored_with_files_below_its_home_goes_without_the_variable_for_them() {
+    let unset_after_start = |folder: &Path| {
+        let launch = launch("", "mkdir -p .config");
+        launch.prepare(folder, append).unwrap();
+        let command = launch.command_of(&launch.command, folder).unwrap();
+        let unset = command.get_envs().filter(|(_, value)| value.is_none());
+        unset
+            .map(|(name, _)| name.display().to_string())
+            .filter(|name| name.starts_with("XDG_"))
+            .collect::<Vec<_>>()
+    };
+    let (new, stored) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    fs::create_dir_all(stored.path().join(".local/share/chain")).unwrap();
+    for _ in 0..2 {
+        assert_eq!(unset_after_start(new.path()), [""; 0]);
+        assert_eq!(unset_after_start(stored.path()), ["XDG_DATA_HOME"]);
+    }
+    forget(stored.path()).unwrap();
+    assert_eq!(unset_after_start(stored.path()), [""; 0]);
+}
