@@ -68,8 +68,8 @@ pub struct NodeView {
     #[serde(skip)]
     pub consensus: Arc<ConsensusState>,
     pub catching_up: bool,
-    /// The number of transactions that are waiting in the node's mempool.
-    pub mempool: u64,
+    /// The number of transactions that are waiting in the node's mempool, if it says so.
+    pub mempool: Option<u64>,
     /// The time of the last status request, in Unix milliseconds. `answered_at_ms` is the time at which the
     /// last answered request was sent.
     #[serde(skip)]

@@ -249,7 +249,8 @@ spec:
   expectedIdentity: (node.keys.node.public | unhex | sha256)[:40]
   peers: rpc('net_info').peers | map(attribute='node_info.id')
   version: rpc('abci_info').response.version | default('unknown')
-  mempool: rpc('num_unconfirmed_txs').total | number
+  # A mempool of the type `app` always reports a size of 0. Unlike an empty one, it has no list of transactions.
+  mempool: rpc('num_unconfirmed_txs').total | number or (none if rpc('unconfirmed_txs', limit='1').txs is none else 0)
   # One call lists at most 100 validators.
   votingPower: >-
     rpc('status').validator_info.voting_power | number if peer.index == node.index

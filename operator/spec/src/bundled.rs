@@ -84,6 +84,7 @@ const EARLIER_DIGESTS: &[(&str, &str)] = &[
     ("ethereum", "ad9c6c21"),
     ("ethereum-devnet", "47bc7109"),
     ("litecoin", "b55ae43e"),
+    ("cosmos", "08edb035"),
 ];
 
 pub fn find(name: &str) -> Option<&'static Bundled> {

@@ -178,7 +178,7 @@ pub struct NodeState {
     pub catching_up: bool,
     pub peers: Vec<PeerState>,
     /// The number of transactions that are waiting for a block.
-    pub mempool: u64,
+    pub mempool: Option<u64>,
     /// The time of the node's clock in Unix milliseconds, or `None` if the node does not report it.
     pub time_ms: Option<u64>,
     /// The height to which the node has skipped, or 0 if it has not skipped any block.

@@ -56,7 +56,7 @@ pub(super) fn state(status: Status) -> Result<NodeState, Malformed> {
         final_id,
         catching_up: status.catching_up,
         peers,
-        mempool: status.mempool.map_or(0, |mempool| mempool.count),
+        mempool: status.mempool.map(|mempool| mempool.count),
         time_ms: (status.time_ms != 0).then_some(status.time_ms),
         joined_height: status.joined_height,
         lowest_height: None,

@@ -174,7 +174,7 @@ impl Inner {
             state.peers = peers.into_iter().map(named).collect();
         }
         if let Some(mempool) = &node.chain.expressions.mempool {
-            state.mempool = node.read(mempool, With::default(), values::number).await?.0;
+            state.mempool = node.read(mempool, With::default(), values::optional_number).await?.0;
         }
         if let Some(power) = node.chain.expressions.voting_power.as_ref().filter(|_| heights.last_final > 0) {
             // Only some expectations need the power, so the rest of the status counts without it.
