@@ -9,7 +9,7 @@ use netsplit_chain_api::{
     launch::{hosts_fit, is_own_file},
 };
 use netsplit_plan::{PlannedNode, TestnetPlan};
-use netsplit_spec::{Bech32Step, Declaration, ReplaceStep, Setup, SetupStep, StepFolders};
+use netsplit_spec::{Bech32Step, Declaration, ReplaceStep, Role, Setup, SetupStep, StepFolders};
 
 use crate::{
     Declared, Shared,
@@ -23,9 +23,11 @@ use crate::{
 /// The number of characters of a command's template that a message quotes.
 const QUOTED_CHARACTERS: usize = 400;
 
+/// Renders the steps, of which those for each node are rendered only for the `wanted` ones.
 pub(crate) fn render(
     declared: &Declared,
     plan: &TestnetPlan,
+    wanted: &[&PlannedNode],
     hosts: &[NodeHost],
     templates: &Templates<'_>,
 ) -> Result<Option<Ceremony>, ArtifactsError> {
@@ -46,8 +48,10 @@ pub(crate) fn render(
         let step = command.to_step();
         let nodes = match step.folders {
             None => vec![None],
-            Some(StepFolders::Nodes) => plan.nodes.iter().map(Some).collect(),
-            Some(StepFolders::Validators) => plan.validators().map(Some).collect(),
+            Some(StepFolders::Nodes) => wanted.iter().copied().map(Some).collect(),
+            Some(StepFolders::Validators) => {
+                wanted.iter().copied().filter(|node| node.role == Role::Validator).map(Some).collect()
+            }
         };
         for node in nodes {
             let folder = node.map_or(Path::new(""), |node| &folders[node.index]);
@@ -61,7 +65,7 @@ pub(crate) fn render(
             patches::of_node(After::Setup, &own.declaration, plan, node, templates, &scope)
         })
     };
-    let patches = plan.nodes.iter().map(of_node).collect::<Result<_, _>>()?;
+    let patches = wanted.iter().copied().map(of_node).collect::<Result<_, _>>()?;
     Ok(Some(Ceremony { folders, steps, patches }))
 }
 

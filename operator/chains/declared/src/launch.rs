@@ -97,21 +97,27 @@ impl Launch for Declared {
     }
 
     fn build(&self, plan: &TestnetPlan, hosts: &[NodeHost]) -> Result<Vec<NodeArtifacts>, ArtifactsError> {
-        self.render_nodes(plan, hosts, &Templates::new(&self.0.declaration))
+        self.render_nodes(plan, &Vec::from_iter(&plan.nodes), hosts, &Templates::new(&self.0.declaration))
     }
 
     fn renders_more_than(&self, bytes: usize) -> bool {
         let plan = &self.0.plan;
         let templates = Templates::limited_to(&self.0.declaration, bytes);
-        let hosts = sample_hosts(plan);
+        let (all, hosts) = (Vec::from_iter(&plan.nodes), sample_hosts(plan));
         let rendered = self
-            .render_nodes(plan, &hosts, &templates)
-            .and_then(|_| ceremony::render(self, plan, &hosts, &templates));
+            .render_nodes(plan, &all, &hosts, &templates)
+            .and_then(|_| ceremony::render(self, plan, &all, &hosts, &templates));
         rendered.is_err() && templates.is_exhausted()
     }
 
     fn ceremony(&self, plan: &TestnetPlan, hosts: &[NodeHost]) -> Result<Option<Ceremony>, ArtifactsError> {
-        ceremony::render(self, plan, hosts, &Templates::new(&self.0.declaration))
+        ceremony::render(
+            self,
+            plan,
+            &Vec::from_iter(&plan.nodes),
+            hosts,
+            &Templates::new(&self.0.declaration),
+        )
     }
 
     fn identity(&self, _: &TestnetPlan, node: &PlannedNode) -> Option<String> {
@@ -128,7 +134,8 @@ impl Declared {
         Ok(Some(CeremonyJob::new(ceremony, &self.build(plan, &hosts)?)))
     }
 
-    /// Renders all templates with sample addresses, more strictly than starting a testnet does.
+    /// Renders all templates with sample addresses, more strictly than starting a testnet does. Of a large testnet, it
+    /// renders only [some nodes](sample_nodes).
     pub(crate) fn validate_templates(&self) -> Result<(), ArtifactsError> {
         let chain = &self.0.declaration;
         let plan = &self.0.plan;
@@ -138,8 +145,9 @@ impl Declared {
             shared.image(&Templates::validating(&shared.declaration), Some(group[0].index))?;
             shared.validate_own_image(group)?;
         }
-        self.render_nodes(plan, &hosts, &Templates::validating(chain))?;
-        ceremony::render(self, plan, &hosts, &Templates::validating(chain)).map(drop)
+        let sample = sample_nodes(plan);
+        self.render_nodes(plan, &sample, &hosts, &Templates::validating(chain))?;
+        ceremony::render(self, plan, &sample, &hosts, &Templates::validating(chain)).map(drop)
     }
 
     pub(crate) fn template_variables(&self, plan: &TestnetPlan, hosts: &[NodeHost]) -> Variables {
@@ -149,6 +157,7 @@ impl Declared {
     fn render_nodes(
         &self,
         plan: &TestnetPlan,
+        wanted: &[&PlannedNode],
         hosts: &[NodeHost],
         templates: &Templates<'_>,
     ) -> Result<Vec<NodeArtifacts>, ArtifactsError> {
@@ -160,9 +169,12 @@ impl Declared {
         for shared in self.chains() {
             let chain = &shared.declaration;
             let variables = variables.for_chain(&shared.variables);
-            let rendered = templates
-                .of_chain(chain, || Self::render_nodes_of(chain, plan, within, &variables, templates))?;
-            nodes.extend(plan.nodes_of(chain).map(|node| node.index).zip(rendered));
+            let is_own = |node: &&PlannedNode| shared.members.binary_search(&node.index).is_ok();
+            let own: Vec<&PlannedNode> = wanted.iter().copied().filter(is_own).collect();
+            let rendered = templates.of_chain(chain, || {
+                Self::render_nodes_of(chain, plan, &own, within, &variables, templates)
+            })?;
+            nodes.extend(own.iter().map(|node| node.index).zip(rendered));
         }
         Ok(nodes.into_values().collect())
     }
@@ -170,6 +182,7 @@ impl Declared {
     fn render_nodes_of(
         chain: &Declaration,
         plan: &TestnetPlan,
+        nodes: &[&PlannedNode],
         start_within: Option<Duration>,
         variables: &Variables,
         templates: &Templates<'_>,
@@ -227,7 +240,7 @@ impl Declared {
             }
             Ok(artifacts)
         };
-        plan.nodes_of(chain).map(of).collect()
+        nodes.iter().copied().map(of).collect()
     }
 }
 
@@ -246,6 +259,16 @@ fn refuse_unread_parameters(plan: &TestnetPlan) -> Result<(), ArtifactsError> {
         problem: "`from` works only if the `netsplit` command reads the file: write the value itself"
             .to_owned(),
     })
+}
+
+/// Returns the nodes whose templates are validated. A node's command usually lists its peers, so rendering a whole mesh
+/// takes quadratic time. Beyond a mesh of 100 nodes, this takes each group's first and last node, and some between them.
+fn sample_nodes(plan: &TestnetPlan) -> Vec<&PlannedNode> {
+    const MAX_PEERS: usize = 100 * 100;
+    let step = 1 + plan.nodes.iter().map(|node| node.peers.len()).sum::<usize>() / MAX_PEERS;
+    let groups = plan.nodes.chunk_by(|one, next| one.group == next.group);
+    let sampled = groups.filter_map(<[_]>::split_last);
+    sampled.flat_map(|(last, others)| others.iter().step_by(step).chain([last])).collect()
 }
 
 /// Returns sample addresses for rendering before the real ones are known.
@@ -324,4 +347,30 @@ fn program(chain: &Declaration, plan: &TestnetPlan, node: &PlannedNode, name: &s
     }
     let named = Program::named(name, chain.folder.as_deref(), "Chain");
     Program { remedy: chain.install.clone().unwrap_or(named.remedy), ..named }
+}
+
+#[cfg(test)]
+mod tests {
+    use netsplit_spec::Document;
+
+    use super::*;
+
+    #[test]
+    fn a_large_mesh_is_validated_by_a_sample_with_both_ends_of_each_group() {
+        let sample = |full: usize| {
+            let text = format!(
+                "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: t}}\nspec:\n  blockTime: 1s\n  \
+                 nodes: [{{name: v, count: 4}}, {{name: f, role: full, count: {full}}}]"
+            );
+            let Some(Document::Testnet(testnet)) = netsplit_spec::parse(&text, "t.yaml").unwrap().pop()
+            else {
+                unreachable!()
+            };
+            let plan = netsplit_plan::plan_testnet(&testnet);
+            sample_nodes(&plan).iter().map(|node| node.index).collect::<Vec<_>>()
+        };
+        assert_eq!(sample(96), Vec::from_iter(0..100));
+        let large = sample(196);
+        assert_eq!((&large[..4], large.last(), large.len()), (&[0, 3, 4, 8][..], Some(&199), 52));
+    }
 }

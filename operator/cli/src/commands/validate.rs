@@ -173,8 +173,7 @@ fn experiment_problems(experiment: &Experiment, testnet: &Testnet, place: Place)
 
 /// Returns the first error in a template or an expression of the testnet's chain.
 fn chain_error(testnet: &Testnet) -> Option<String> {
-    let checked = crate::chains::validate(testnet).and_then(|()| crate::chains::programs(testnet));
-    checked.err().map(|mistake| mistake.to_string())
+    crate::chains::validate(testnet).err().map(|mistake| mistake.to_string())
 }
 
 /// Validates an experiment against its testnet. Uses the testnet that `run` would find in a sibling file, or
