@@ -156,7 +156,8 @@ async fn follow_start(
             let testnet = launched.handle.current_spec().await.ok();
             let genesis =
                 testnet.as_ref().and_then(Testnet::genesis_difference).map(|text| format!("{text}\n"));
-            let hints = start_hints::find(target, launched, &latest.nodes).await;
+            let mut hints = Vec::from_iter(unopened_port(&latest.nodes));
+            hints.extend(start_hints::find(target, launched, &latest.nodes).await);
             bail!(
                 "no block was final on every node after {} s: {last}; `--timeout` sets how long to wait\n{}{}{}{why}{diagnosis}",
                 (deadline.at - began).as_secs(),
@@ -216,6 +217,18 @@ fn early_exit(node: &Node, log: &str) -> String {
     format!("{} {} before {subject} had a final block{cause}", node.name, node.state)
 }
 
+/// Names the first process that a node's launcher still waits for. The processes after it have not been started, so
+/// the refused calls to them do not show the cause.
+fn unopened_port(nodes: &[Node]) -> Option<String> {
+    nodes.iter().find_map(|node| {
+        let awaited = node.processes.iter().find(|process| process.state == "starting")?;
+        Some(format!(
+            "process `{}` of {} has not opened its `port`: check that field and the process's log",
+            awaited.name, node.name
+        ))
+    })
+}
+
 fn progress(state: &State) -> String {
     if state.nodes.is_empty() {
         return format!("{}: no node has started yet", state.name);
@@ -271,6 +284,24 @@ mod tests {
         assert_eq!((stays_down(&node), early_exit(&node, "error: earlier")), (true, said.to_owned()));
         assert!(!stays_down(&Node { pid: 0, ..node.clone() }), "the kubelet starts it again");
         assert!(!stays_down(&Node { state: "running".to_owned(), ..node }));
+    }
+
+    #[test]
+    fn a_timeout_names_the_process_that_has_not_opened_its_port() {
+        let node = |name: &str, states: [&str; 2]| {
+            let process = |(name, state): (&str, &str)| netsplit_proto::control::Process {
+                name: name.to_owned(),
+                state: state.to_owned(),
+                ..Default::default()
+            };
+            let processes = ["signer", "node"].into_iter().zip(states).map(process).collect();
+            Node { name: name.to_owned(), processes, ..Node::default() }
+        };
+        let nodes = [node("v-0", ["running", "running"]), node("v-1", ["starting", "waiting"])];
+        assert_eq!(unopened_port(&nodes[..1]), None);
+        assert!(
+            unopened_port(&nodes).unwrap().starts_with("process `signer` of v-1 has not opened its `port`")
+        );
     }
 
     #[test]
