@@ -58,7 +58,7 @@ setup-observe: setup-browser ## install what the tests of metrics and dashboards
 	@scripts/setup.sh observe
 	@e2e/tools/node.sh --eval ''
 
-setup-bench: setup-chains setup-images ## install what the benchmarks need, except Go (for CometBFT, wasmd and geth) and Node.js (for Lodestar)
+setup-bench: setup-chains setup-images ## install what the benchmarks need, except Go (for CometBFT, wasmd and geth)
 
 setup-dist: ## install the Debian packages that `make dist` needs
 	@scripts/setup.sh dist
@@ -69,9 +69,8 @@ cometbft: ## build CometBFT with Go unless it is cached, and print its path, for
 wasmd: ## build wasmd with Go unless it is cached, and print its path, for the examples of the chain `cosmos`
 	@folder=$$(scripts/wasmd.sh) && echo "NETSPLIT_WASMD=$$folder/wasmd"
 
-ethereum: ## build geth with Go and install Lodestar with npm unless they are cached, and print their paths, for the chain `ethereum`
+ethereum: ## build geth with Go unless it is cached, and print its path, for the chain `ethereum-devnet`
 	@folder=$$(scripts/geth.sh) && echo "NETSPLIT_GETH=$$folder/geth"
-	@folder=$$(scripts/lodestar.sh) && echo "NETSPLIT_LODESTAR=$$folder/lodestar"
 
 bitcoin: ## unpack Bitcoin Knots and build btcd with Go unless they are cached, and print their paths, for the chains `bitcoin` and `btcd`
 	@folder=$$(scripts/knots.sh) && echo "NETSPLIT_BITCOIND=$$folder/bitcoind"
@@ -197,7 +196,7 @@ test-all: toolchain setup $(TOOLS)/bin/cargo-nextest ## run the static checks an
 	@CARGO=$(CARGO) scripts/test.sh all $(STAGES)
 
 # These nodes need nearly all of two cores, and miss their slots beside an unoptimized operator.
-test-chains: build setup-cluster $(TOOLS)/bin/cargo-nextest wasmd ethereum bitcoin ## run the scenarios on real Cosmos SDK, Ethereum and Bitcoin nodes, here and on Kubernetes (needs root, Go and Node.js)
+test-chains: build setup-cluster $(TOOLS)/bin/cargo-nextest wasmd ethereum bitcoin ## run the scenarios on real Cosmos SDK, Ethereum and Bitcoin nodes, here and on Kubernetes (needs root and Go)
 	$(CARGO) build --locked --workspace --all-targets
 	NETSPLIT_BIN=$(abspath $(BIN)) $(CARGO) nextest run --locked --workspace --profile chains
 

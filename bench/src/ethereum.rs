@@ -24,10 +24,10 @@ const POLL: Duration = Duration::from_millis(200);
 const SHARE: &str = "% of a core";
 
 pub fn rows(harness: &Harness) -> Vec<Row> {
-    progress("Ethereum with Lodestar");
-    let up = Row::new("`up` of 4 Ethereum nodes to first finality", "s", Goal::AtMost, 100.0);
+    progress("geth without a beacon node");
+    let up = Row::new("`up` of 4 geth nodes to the first block", "s", Goal::AtMost, 20.0);
     let own = Row::new("netsplit's own time while it observes them", SHARE, Goal::AtMost, 5.0);
-    fill([up, own], with_lodestar(harness))
+    fill([up, own], with_driver(harness))
 }
 
 pub fn devnet_rows(harness: &Harness) -> Vec<Row> {
@@ -44,17 +44,18 @@ fn fill(rows: [Row; 2], measured: Result<[f64; 2]>) -> Vec<Row> {
     }
 }
 
-fn built(name: &str) -> Result<String> {
-    let folder = stdout_of(&mut Command::new(format!("scripts/{name}.sh")))?;
-    Ok(format!("{}/{name}", folder.trim()))
+fn built_geth() -> Result<String> {
+    let folder = stdout_of(&mut Command::new("scripts/geth.sh"))?;
+    Ok(format!("{}/geth", folder.trim()))
 }
 
-fn with_lodestar(harness: &Harness) -> Result<[f64; 2]> {
-    let programs = vec![("NETSPLIT_GETH", built("geth")?), ("NETSPLIT_LODESTAR", built("lodestar")?)];
-    let harness = harness.with_env(programs)?;
-    // The default leaves a reserve for a busy host.
-    let chain = "chain: {name: ethereum, parameters: {startWithin: 34s}}";
-    let testnet = harness.launch(SLOTS, "{name: n, count: 4}", chain)?;
+fn with_driver(harness: &Harness) -> Result<[f64; 2]> {
+    let harness = harness.with_env(vec![("NETSPLIT_GETH", built_geth()?)])?;
+    // A Testnet finds the Chains of the other files in its folder.
+    harness.write("geth.yaml", include_str!("../../e2e/chains/geth.yaml"))?;
+    harness.write("engine.py", include_str!("../../e2e/chains/engine.py"))?;
+    let nodes = "{name: leader}, {name: follower, role: full, count: 3}";
+    let testnet = harness.launch(SLOTS, nodes, "chain: {name: geth}")?;
     Ok([testnet.up.as_secs_f64(), own_share(&testnet)?])
 }
 
@@ -62,7 +63,7 @@ fn with_prysm(harness: &Harness) -> Result<[f64; 2]> {
     for variable in ["NETSPLIT_BEACON_CHAIN", "NETSPLIT_VALIDATOR"] {
         env::var_os(variable).with_context(|| format!("skipped without Prysm: set {variable}"))?;
     }
-    let harness = harness.with_env(vec![("NETSPLIT_GETH", built("geth")?)])?;
+    let harness = harness.with_env(vec![("NETSPLIT_GETH", built_geth()?)])?;
     let (testnet, all_up) = thread::scope(|scope| {
         let up =
             scope.spawn(|| harness.launch(SLOTS, "{name: n, count: 2}", "chain: {name: ethereum-devnet}"));

@@ -43,11 +43,6 @@ pub fn geth() -> PathBuf {
     built_by_script("geth")
 }
 
-/// Returns the path of Lodestar's start script, which is installed on first use, next to its modules.
-pub fn lodestar() -> PathBuf {
-    built_by_script("lodestar")
-}
-
 /// Returns the variables that name Prysm's beacon node and validator client, with their values.
 pub fn prysm() -> Option<[(&'static str, PathBuf); 2]> {
     Some([given("NETSPLIT_BEACON_CHAIN")?, given("NETSPLIT_VALIDATOR")?])

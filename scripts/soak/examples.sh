@@ -10,18 +10,14 @@ examples=("${@:3}")
 # swap.sh, not `netsplit run`, starts the experiments of swap.yaml.
 [ ${#examples[@]} != 0 ] || mapfile -t examples < <(grep -l '^kind: Experiment' -- *.yaml | grep -vx swap.yaml)
 
-declare -A fails=([majority]=1 [selfish]=1 [exposed]=1 [faulty-release]=1 [slashing]=1 [devnet-slashing]=1)
+declare -A fails=([majority]=1 [selfish]=1 [exposed]=1 [faulty-release]=1 [devnet-slashing]=1)
 NETSPLIT_COMETBFT=$(../scripts/cometbft.sh)/cometbft
 ../scripts/setup.sh chains
-if [[ " ${examples[*]} " = *" clique.yaml "* && -z ${NETSPLIT_GETH-} ]]; then
-    NETSPLIT_GETH=$(../scripts/go-node.sh geth 1.13.15)
-    export NETSPLIT_GETH
-fi
 if [[ " ${examples[*]} " = *" cosmos"* ]]; then
     PATH=$(../scripts/wasmd.sh):$PATH
 fi
 if [[ " ${examples[*]} " = *" ethereum"* ]]; then
-    ethereum=("NETSPLIT_GETH=$(../scripts/geth.sh)/geth" "NETSPLIT_LODESTAR=$(../scripts/lodestar.sh)/lodestar")
+    PATH=$(../scripts/geth.sh):$PATH
 fi
 if [[ " ${examples[*]} " = *" bitcoin.yaml "* ]]; then
     PATH=$(../scripts/knots.sh):$PATH
@@ -31,8 +27,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 NETSPLIT_STATE_DIR=$work/state
 NETSPLIT_ABCI_CLI=$(dirname "$NETSPLIT_COMETBFT")/abci-cli
-# The examples' image names are placeholders, so a missing program must not lead to a pull.
-export NETSPLIT_COMETBFT NETSPLIT_ABCI_CLI NETSPLIT_STATE_DIR NETSPLIT_IMAGES=never
+export NETSPLIT_COMETBFT NETSPLIT_ABCI_CLI NETSPLIT_STATE_DIR
 
 # release.yaml needs two different builds beside it. A byte at the end changes a program's digest, but not its behaviour.
 cp -r . "$work/examples"
@@ -50,14 +45,11 @@ for example in "${examples[@]}"; do
     fi
     names=$(experiments "$example")
     [ -n "$names" ] || { echo "$example has no experiment" >&2; exit 2; }
-    # clique.yaml needs an older geth.
-    programs=()
-    [[ $example != ethereum* ]] || programs=("${ethereum[@]}")
     for name in $names; do
         right=0
         for ((run = 0; run < runs; run++)); do
             ended=0
-            printed=$(env "${programs[@]}" "$netsplit" run "$example" --name "$name" 2>&1) || ended=$?
+            printed=$("$netsplit" run "$example" --name "$name" 2>&1) || ended=$?
             if [ $ended = "${fails[$name]-0}" ]; then
                 right=$((right + 1))
             else

@@ -4,7 +4,7 @@
 #
 #   planted     seven defects of a test node, each of which must be found
 #   clean       test-node, etcd-debian and etcd-3.5.4, in which nothing may be found
-#   published   etcd-3.5.2, etcd-3.5.5, etcd-3.4.16 and lodestar, whose known bugs must be found
+#   published   etcd-3.5.2, etcd-3.5.5 and etcd-3.4.16, whose known bugs must be found
 #   points      test-node-points and builtin-points, in which nothing may be found at 200 crash points
 #   slow        wasmd-0.60.11 and geth-1.17.10, whose known bugs must be found within 60 and 90 minutes
 #   current     etcd, cometbft, wasmd, btcd, geth and geth-prysm, whose findings you have to judge yourself
@@ -63,7 +63,7 @@ search_points() {
 
 hunt() {
     local name
-    local -x NETSPLIT_ETCD NETSPLIT_COMETBFT NETSPLIT_WASMD NETSPLIT_BTCD NETSPLIT_GETH NETSPLIT_LODESTAR
+    local -x NETSPLIT_ETCD NETSPLIT_COMETBFT NETSPLIT_WASMD NETSPLIT_BTCD NETSPLIT_GETH
     case $1 in
         planted)
             for name in "${!faults_needed[@]}"; do
@@ -72,7 +72,7 @@ hunt() {
             done ;;
         clean) for name in test-node etcd-debian etcd-3.5.4; do hunt $name; done ;;
         points) for name in test-node-points builtin-points; do hunt $name; done ;;
-        published) for name in etcd-3.5.2 etcd-3.5.5 etcd-3.4.16 lodestar; do hunt $name; done ;;
+        published) for name in etcd-3.5.2 etcd-3.5.5 etcd-3.4.16; do hunt $name; done ;;
         slow) for name in wasmd-0.60.11 geth-1.17.10; do hunt $name; done ;;
         current) for name in etcd cometbft wasmd btcd geth geth-prysm; do hunt $name; done ;;
         test-node) search "$1" 'runs >= 100 and not sizes' 20m 3 e2e/chains/flawed.yaml ;;
@@ -103,10 +103,6 @@ hunt() {
         geth-1.17.10)
             NETSPLIT_GETH=$(scripts/geth.sh)/geth
             search "$1" '"ancient/chain" in folders' 90m 1 $hunts/geth-prysm.yaml ;;
-        lodestar)
-            NETSPLIT_GETH=$(scripts/geth.sh)/geth
-            NETSPLIT_LODESTAR=$(scripts/lodestar.sh)/lodestar
-            search "$1" '"NodeExited" in reasons' 30m 1 $hunts/lodestar.yaml --kinds kill,restart,pause --load 5 ;;
         etcd)
             NETSPLIT_ETCD=$(scripts/go-node.sh etcd 3.7.5)
             search_current "$1" 1 --load 200 ;;
@@ -122,12 +118,8 @@ hunt() {
             search_current "$1" 1 ;;
         geth)
             NETSPLIT_GETH=$(scripts/go-node.sh geth 1.17.12)
-            NETSPLIT_LODESTAR=$(scripts/lodestar.sh)/lodestar
-            # A killed Lodestar 1.5.1 starts from an old state, and needs a peer. This field makes each run keep one.
-            { "$netsplit" chain show ethereum; printf '  losesRecentBlocks: true\n---\n'; cat $hunts/geth.yaml; } >"$reports/$1.yaml"
-            # A run that does not recover from a crash or a restart takes so long that it would crowd out the other kinds.
-            hunts=$reports FOR=${FOR:-60m} search_current "$1" 1 --load 10 \
-                --kinds halves,one-way,flap,loss,latency,pause,slow-disk,pause-process ;;
+            keep=yes
+            search "$1" 'runs >= 20' 30m 1 e2e/chains/geth.yaml --load 10 ;;
         geth-prysm)
             NETSPLIT_GETH=$(scripts/go-node.sh geth 1.17.12)
             keep=yes

@@ -1,13 +1,9 @@
-//! Runs the bundled chains `cosmos`, `ethereum-devnet` and `ethereum` with real programs in pods, and the quick
+//! Runs the bundled chains `cosmos` and `ethereum-devnet` with real programs in pods, and the quick
 //! start, which also needs the optimized build of netsplit.
 
-use std::{
-    env::consts::ARCH,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{env::consts::ARCH, time::Duration};
 
-use netsplit_e2e::{Claim, exit, geth, lodestar, prysm, wasmd};
+use netsplit_e2e::{Claim, exit, geth, prysm, wasmd};
 
 use crate::{
     everywhere::Place as _,
@@ -81,40 +77,6 @@ fn the_devnet_passes_a_split_with_an_image_for_each_client() {
     // The default is for one machine, where no pod has to be scheduled and started.
     let parameters = "spec.chain.parameters={startWithin: 90s, gethImage: 'registry.example/geth:v1', \
                       beaconImage: 'registry.example/beacon-chain:v1', validatorImage: 'registry.example/validator:v1'}";
-    let ended = lab.start(&["run", &file, "--set", parameters]).wait(2 * RUN_LIMIT);
-    println!("{}{}", ended.stderr, ended.stdout);
-    assert_eq!(ended.code, Some(exit::PASSED));
-    place.nothing_left();
-}
-
-fn installed(program: &str) -> PathBuf {
-    let search = std::env::var_os("PATH").expect("PATH is set");
-    let found = std::env::split_paths(&search).map(|folder| folder.join(program)).find(|file| file.is_file());
-    found.unwrap_or_else(|| panic!("{program} is not installed"))
-}
-
-/// Neither image has the other's client, and their users differ.
-#[test]
-fn ethereum_passes_a_split_with_an_image_for_each_client() {
-    let Some(place) = Namespaced::new("ethereum") else { return };
-    let cluster = &place.here.cluster;
-    cluster.load_image("registry.example/geth:v1", &[(geth().as_path(), "geth".to_owned())], "0:0");
-    let start_script = lodestar();
-    let node = start_script.with_file_name("runtime/node").canonicalize().unwrap();
-    let tools = ["sh", "dirname", "readlink"].map(|name| (installed(name), name));
-    // A native module loads this library, which Node.js itself does not need.
-    let library = format!("/lib/{ARCH}-linux-gnu/librt.so.1");
-    let mut files: Vec<_> = tools.iter().map(|(file, name)| (file.as_path(), (*name).to_owned())).collect();
-    files.push((&node, "node".to_owned()));
-    files.extend(["/bin/sh", library.as_str()].map(|file| (Path::new(file), file[1..].to_owned())));
-    files.push((start_script.parent().expect("the script is next to its modules"), String::new()));
-    cluster.load_image("registry.example/lodestar:v1", &files, "1000:1000");
-
-    let lab = place.lab();
-    let file = lab.write("ethereum.yaml", include_str!("../../../examples/ethereum.yaml"));
-    // The default needs two free cores, and the cluster runs on the same machine.
-    let parameters = "spec.chain.parameters={startWithin: 2m, gethImage: 'registry.example/geth:v1', \
-                      lodestarImage: 'registry.example/lodestar:v1'}";
     let ended = lab.start(&["run", &file, "--set", parameters]).wait(2 * RUN_LIMIT);
     println!("{}{}", ended.stderr, ended.stdout);
     assert_eq!(ended.code, Some(exit::PASSED));

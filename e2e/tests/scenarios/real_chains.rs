@@ -25,10 +25,7 @@ fn lab() -> Lab {
 
 /// Returns the arguments of each `netsplit` command in a guide, except the commands for a cluster.
 fn local_commands(guide: &str) -> Vec<String> {
-    local_commands_in(&read(guide))
-}
-
-fn local_commands_in(text: &str) -> Vec<String> {
+    let text = read(guide);
     let commands = text.lines().filter_map(|line| line.strip_prefix("    netsplit "));
     commands.filter(|command| !command.starts_with("--on kubernetes")).map(str::to_owned).collect()
 }

@@ -22,18 +22,16 @@ macro_rules! bundled {
     };
 }
 
-pub static ALL: [Bundled; 11] = bundled!(
+pub static ALL: [Bundled; 9] = bundled!(
     "cosmos",
     "ethereum-devnet",
-    "ethereum",
     "bitcoin",
     "btcd",
     "btcd-simnet",
     "litecoin",
     "etcd",
     "cometbft",
-    "cometbft-testnet",
-    "clique"
+    "cometbft-testnet"
 );
 
 /// The [digests](Declaration::digest) that bundled chains had in earlier releases. When you change a bundled
@@ -42,29 +40,22 @@ const EARLIER_DIGESTS: &[(&str, &str)] = &[
     ("cosmos", "eb83c73b"),
     ("cosmos", "f4a5c2f3"),
     ("etcd", "606d29ff"),
-    ("clique", "d8dd2887"),
     ("litecoin", "b51306d0"),
     ("etcd", "73a2ef8f"),
     ("bitcoin", "38456699"),
     ("litecoin", "5b768bc4"),
-    ("clique", "7dddce24"),
-    ("ethereum", "b224faee"),
     ("bitcoin", "123e295f"),
     ("litecoin", "d4fa6835"),
-    ("clique", "86de82b4"),
     ("etcd", "a340ab16"),
-    ("ethereum", "080d8288"),
     ("btcd", "68028083"),
     ("cosmos", "69d32870"),
     ("bitcoin", "e3c135ab"),
     ("btcd-simnet", "c7ed8a42"),
     ("btcd", "99f218dc"),
-    ("clique", "f00143df"),
     ("cometbft-testnet", "c05c18d2"),
     ("cometbft", "998efbd6"),
     ("cosmos", "318551a7"),
     ("etcd", "2a106ec5"),
-    ("ethereum", "266d827a"),
     ("litecoin", "606cfbac"),
     ("btcd", "5615fa33"),
     ("cosmos", "0a08e60e"),
@@ -76,12 +67,10 @@ const EARLIER_DIGESTS: &[(&str, &str)] = &[
     ("bitcoin", "13ac42a8"),
     ("btcd", "00b187a7"),
     ("btcd-simnet", "390a0c73"),
-    ("clique", "4045b49f"),
     ("cometbft", "3cdd1f5d"),
     ("cometbft-testnet", "8149541d"),
     ("cosmos", "64202c60"),
     ("etcd", "e8231d60"),
-    ("ethereum", "ad9c6c21"),
     ("ethereum-devnet", "47bc7109"),
     ("litecoin", "b55ae43e"),
     ("cosmos", "08edb035"),
@@ -89,6 +78,18 @@ const EARLIER_DIGESTS: &[(&str, &str)] = &[
 
 pub fn find(name: &str) -> Option<&'static Bundled> {
     ALL.iter().find(|one| one.name == name)
+}
+
+/// Says what to do about the name of a chain that earlier releases have bundled.
+pub fn removal(name: &str) -> Option<String> {
+    let advice = match name {
+        "ethereum" => "use `ethereum-devnet`",
+        "clique" => {
+            "put a copy of docs/reference/findings/clique.yaml from netsplit's repository beside your file"
+        }
+        _ => return None,
+    };
+    Some(format!("the chain `{name}` is no longer bundled: {advice}"))
 }
 
 impl Bundled {

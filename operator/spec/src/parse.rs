@@ -203,8 +203,9 @@ fn find_chains(drafts: &mut [(Report, Draft)], external: Option<ExternalInputs<'
                     .map(|chain| chain.name.as_str())
                     .chain(bundled::ALL.iter().map(|one| one.name));
                 let unknown = suggest::unknown("chain", name, &names.collect::<Vec<_>>());
-                let message =
-                    format!("{unknown} (put your own `kind: Chain` in this file, or in the same folder)");
+                let message = bundled::removal(name).unwrap_or_else(|| {
+                    format!("{unknown} (put your own `kind: Chain` in this file, or in the same folder)")
+                });
                 report.problem(&format!("{field}.name"), message);
             }
             found.extend(declaration);

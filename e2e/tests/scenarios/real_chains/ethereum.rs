@@ -1,11 +1,11 @@
-//! Runs the bundled chains `ethereum-devnet` with geth, reth and Prysm, and `ethereum` with geth and Lodestar.
+//! Runs the bundled chain `ethereum-devnet` with geth, reth and Prysm, and its genesis and load with geth alone.
 
 use std::time::Duration;
 
-use netsplit_e2e::{Lab, document, exit, geth, lodestar, prysm, reth, until};
+use netsplit_e2e::{Edit as _, Lab, document, exit, geth, prysm, reth};
 use serde_json::{Value, json};
 
-use super::local_commands_in;
+use super::local_commands;
 use crate::chains::read;
 
 const RUN_LIMIT: Duration = Duration::from_mins(8);
@@ -13,20 +13,12 @@ const RUN_LIMIT: Duration = Duration::from_mins(8);
 fn lab() -> Lab {
     let mut lab = Lab::new();
     lab.set("NETSPLIT_GETH", &geth());
-    lab.set("NETSPLIT_LODESTAR", &lodestar());
     lab
-}
-
-/// Returns the guide's commands for `ethereum-devnet`, and those for `ethereum`.
-fn guide() -> [Vec<String>; 2] {
-    let text = read("docs/guides/ethereum.md");
-    <[&str; 2]>::from(text.split_once("## The older chain").unwrap()).map(local_commands_in)
 }
 
 fn lab_with_prysm() -> Option<Lab> {
     let prysm = prysm()?;
-    let mut lab = Lab::new();
-    lab.set("NETSPLIT_GETH", &geth());
+    let mut lab = lab();
     for (variable, path) in prysm {
         lab.set(variable, &path);
     }
@@ -96,7 +88,7 @@ fn a_killed_validator_client_passes_and_one_that_no_longer_votes_fails() {
 #[test]
 fn the_commands_for_the_devnet_end_as_the_guide_says() {
     let Some(lab) = lab_with_prysm() else { return };
-    let [commands, _] = guide();
+    let commands = local_commands("docs/guides/ethereum.md");
     assert_eq!(commands.iter().filter(|command| command.starts_with("run ethereum-devnet")).count(), 5);
     for command in commands {
         let ended = lab.start(&command.split_whitespace().collect::<Vec<_>>()).wait(RUN_LIMIT);
@@ -111,65 +103,34 @@ fn the_commands_for_the_devnet_end_as_the_guide_says() {
     lab.assert_nothing_left();
 }
 
-/// The guide runs all three examples unchanged, on one testnet.
+/// geth stops at the fork if a system contract is missing, and transactions fail if the load's gas is too little.
 #[test]
-fn the_commands_of_the_ethereum_guide_end_as_it_says() {
+fn geth_runs_each_kind_of_a_mix_from_a_genesis_at_fulu_and_after_gloas() {
     let lab = lab();
-    let [_, commands] = guide();
-    assert_eq!(commands.iter().filter(|command| command.starts_with("run ethereum")).count(), 3);
-    for command in commands {
-        let ended = lab.start(&command.split_whitespace().collect::<Vec<_>>()).wait(RUN_LIMIT);
-        println!("{}{}", ended.stderr, ended.stdout);
-        if command == "run ethereum-slashing.yaml" {
-            assert_eq!(ended.code, Some(exit::FAILED));
-            assert!(ended.stdout.contains("against n-3 (validator 15): two blocks for slot 1"));
-        } else {
-            assert_eq!(ended.code, Some(exit::PASSED), "{command}");
-        }
-    }
-    lab.assert_nothing_left();
-}
-
-/// The generator marks its state, which shows that the beacon node has not computed its own. The load has every
-/// kind of transaction.
-#[test]
-fn a_node_starts_from_the_genesis_of_another_generator_and_reads_keystores() {
-    let lab = lab();
-    let generator = r#"
-NODE_BACKEND=js MODULES/../runtime/node --input-type=module - "$@" <<'END'
-import fs from "node:fs";
-import {createIChainForkConfig} from "MODULES/@lodestar/config/lib/index.js";
-import {initDevState} from "MODULES/@lodestar/beacon-node/lib/node/utils/state.js";
-const [folder, time, count] = process.argv.slice(2);
-const eth1BlockHash = Buffer.from(JSON.parse(fs.readFileSync(folder + "/lodestar.json")).genesisEth1Hash.slice(2), "hex");
-const config = createIChainForkConfig({ALTAIR_FORK_EPOCH: 0, BELLATRIX_FORK_EPOCH: 0, CAPELLA_FORK_EPOCH: 0});
-const {state} = initDevState(config, Number(count), {eth1BlockHash, genesisTime: Number(time)});
-state.genesisValidatorsRoot = Buffer.alloc(32, 0x77);
-fs.writeFileSync(folder + "/genesis.ssz", state.serialize());
-END
-"#;
-    let modules = lodestar().with_file_name("node_modules");
-    lab.write("generator.sh", &generator.replace("MODULES", modules.to_str().unwrap()));
-    let testnet = "
-apiVersion: netsplit.dev/v1alpha1
-kind: Testnet
-metadata: {name: own}
-spec:
-  chain: {name: ethereum, parameters: {generator: {from: generator.sh}, keysPerNode: 8, chainId: 77, keystores: true, waitForPeers: false}}
-  blockTime: 1s
-  nodes: [{name: n}]
-  load: {transfersPerSecond: 10, accounts: 4, mix: {transfers: 1, calls: 3, accounts: 3, failures: 1}}
-";
-    lab.ok(&["up", "-f", &lab.write("own.yaml", testnet), "--detach"]);
-    let genesis =
-        lab.ok(&["exec", "n-0", "--", "curl", "-sS", "http://127.0.0.1:9596/eth/v1/beacon/genesis"]);
-    assert!(genesis.contains(&"77".repeat(32)), "{genesis}");
-    until("transfers are final", Duration::from_mins(1), || {
-        lab.status("own").load.is_some_and(|load| load.committed > 20)
+    lab.write("engine.py", &read("e2e/chains/engine.py"));
+    let amsterdam = "'blockAccessListHash' in rpc('eth_getBlockByNumber', 'latest', false)";
+    let experiment = json!({
+        "testnet": "geth",
+        "faults": [
+            { "at": "2s", "for": "4s", "partition": [["leader"], ["follower"]] },
+            { "at": "12s", "for": "2s", "restart": ["follower"] },
+        ],
+        "settle": "10s",
+        "expect": [
+            { "recover": { "within": "1m" } },
+            { "agreement": {} },
+            { "validity": {} },
+            { "durability": {} },
+            { "query": { "holds": amsterdam } },
+        ],
     });
-    let load = &lab.ok(&["status", "--json"]).parse::<Value>().unwrap()["load"];
-    assert!(load["failed"] == 0 && load["failedAsIntended"].as_u64() > Some(0), "{load}");
-    lab.ok(&["exec", "n-0", "--", "test", "-f", "keystores/7.json.lock"]);
-    lab.ok(&["down"]);
+    let chain = read("e2e/chains/geth.yaml")
+        .edited("chain: {name: geth}", "chain: {name: geth, parameters: {gloasEpoch: 1}}");
+    let (code, outcome) =
+        lab.experiment(&lab.write("geth.yaml", &(chain + &document("Experiment", "fork", &experiment))));
+    assert_eq!(code, exit::PASSED, "{}", outcome.words());
+    let (load, counts) = (&outcome.load, &outcome.load["transactions"]);
+    assert!(counts["failed"] == 0 && counts["failedAsIntended"].as_u64() > Some(0), "{load}");
+    assert!(counts["final"].as_u64() > Some(50) && load["kinds"].as_object().unwrap().len() == 3, "{load}");
     lab.assert_nothing_left();
 }

@@ -21,11 +21,13 @@ use netsplit_plan::{TestnetPlan, plan_testnet};
 use netsplit_spec::{Document, bundled};
 use serde_json::{Value, json};
 
+const CLIQUE: &str = include_str!("../../../../docs/reference/findings/clique.yaml");
+
 /// Plans two validators and a full node of the Chain `name`, which the YAML text `chain` defines.
 fn plan(chain: &str, name: &str) -> Result<TestnetPlan, String> {
     let parameters = bundled::find(name).map(|chain| json!(chain.declaration().example_parameters()));
     let parameters = parameters.unwrap_or_default();
-    let role = if matches!(name, "etcd" | "ethereum") { "validator" } else { "full" };
+    let role = if name == "etcd" { "validator" } else { "full" };
     let text = format!(
         "{chain}\n---\napiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: golden}}\nspec:\n  seed: 7\n  \
          chain: {{name: {name}, parameters: {parameters}}}\n  consensus: {{bft: {{blockTime: 1s}}}}\n  \
@@ -176,7 +178,7 @@ fn a_topology_is_refused_if_the_chain_would_ignore_it() {
         assert!(error.starts_with("Testnet/t: spec.topology: ") && error.contains("would ignore"), "{error}");
         assert_eq!(check(chain, "mesh", ""), Ok(()));
     }
-    for chain in ["litecoin", "cometbft", "clique"] {
+    for chain in ["litecoin", "cometbft"] {
         assert_eq!(check(chain, "ring", ""), Ok(()), "{chain}");
     }
     assert_eq!(check("etcd", "ring", ", env: {PEERS: '{{ node.dials | length }}'}"), Ok(()));
@@ -202,6 +204,8 @@ fn the_chains_in_the_docs_and_scenarios_are_valid() {
         include_str!("../../../../docs/guides/bring-your-own-node.md"),
         // This test does not read the files that the Chain refers to.
         &include_str!("../../../../e2e/chains/flawed.yaml").replace("{from: flawed.py}", "pass"),
+        &include_str!("../../../../e2e/chains/geth.yaml").replace("{from: engine.py}", "pass"),
+        CLIQUE,
     ] {
         assert_eq!(validate_first(text), Ok(()));
     }

@@ -50,9 +50,10 @@ pub async fn resolve(
                 return Ok(Err(until_chain_is_fixed(of_chain.collect())));
             }
             None => {
+                let advice = bundled::removal(name).map_or_default(|removal| format!("; {removal}"));
                 return Ok(Err(Refusal::temporary(
                     "NoChain",
-                    format!("waits for the Chain `{name}`, which does not exist in this namespace"),
+                    format!("waits for the Chain `{name}`, which does not exist in this namespace{advice}"),
                     LOOK_AGAIN,
                 )));
             }

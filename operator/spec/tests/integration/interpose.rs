@@ -107,7 +107,7 @@ fn a_bound_on_lost_blocks_is_positive_and_needs_the_declaration() {
 
 #[test]
 fn a_stored_bundled_chain_is_judged_by_the_current_rules() {
-    for name in ["bitcoin", "litecoin", "clique"] {
+    for name in ["bitcoin", "litecoin"] {
         let (mut testnet, _) = read(&format!("chain: {{name: {name}}},"), "").unwrap();
         let mut current = (*netsplit_spec::bundled::find(name).unwrap().declaration()).clone();
         // Files decide no verdict, so a stored chain does not get the one that `bitcoin` has gained.
@@ -121,4 +121,10 @@ fn a_stored_bundled_chain_is_judged_by_the_current_rules() {
         testnet.declaration = Some(stored.into());
         assert_eq!(testnet.with_current_rules().declared().unwrap().max_lost_blocks, None, "a user's copy");
     }
+}
+
+#[test]
+fn a_chain_that_is_no_longer_bundled_names_its_successor() {
+    let problems = read("chain: {name: ethereum},", "").unwrap_err();
+    assert!(problems.contains("no longer bundled: use `ethereum-devnet`"), "{problems}");
 }

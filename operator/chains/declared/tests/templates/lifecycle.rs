@@ -2,7 +2,7 @@
 
 use netsplit_chain_api::Chain as _;
 use netsplit_declared::Declared;
-use netsplit_spec::{Declaration, bundled};
+use netsplit_spec::Declaration;
 
 use super::{plan, validate};
 
@@ -58,7 +58,7 @@ fn a_heal_repeats_connect_only_if_the_chain_asks_for_it() {
 
 #[test]
 fn a_minority_of_clique_signers_cannot_make_a_final_block() {
-    let stored = serde_json::to_string(&bundled::find("clique").unwrap().declaration()).unwrap();
+    let stored = serde_json::to_string(&plan(crate::CLIQUE, "clique").unwrap().declaration).unwrap();
     let finality = serde_json::from_str::<Declaration>(&stored).unwrap().finality;
     assert_eq!([4, 9, 10, 11, 40].map(|signers| finality.depth(signers)), [4, 4, 5, 5, 20]);
 }

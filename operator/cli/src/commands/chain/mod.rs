@@ -32,8 +32,8 @@ pub fn list(as_json: bool) {
 }
 
 pub fn show(name: &str) -> Result<()> {
-    let chain = bundled::find(name)
-        .ok_or_else(|| Usage(format!("there is no bundled chain `{name}`{}", name_hint(name))))?;
+    let chain =
+        bundled::find(name).ok_or_else(|| unknown(name, &format!("there is no bundled chain `{name}`")))?;
     print!("{}", chain.text);
     Ok(())
 }
@@ -44,16 +44,17 @@ fn bundled_for(argument: &Path) -> Result<Option<&'static Bundled>> {
     let chain = bundled::find(name);
     let is_word = name.starts_with(char::is_alphanumeric) && !name.contains(['.', '/']);
     if chain.is_none() && is_word && !argument.exists() {
-        return Err(
-            Usage(format!("`{name}` is neither a file nor a bundled chain{}", name_hint(name))).into()
-        );
+        return Err(unknown(name, &format!("`{name}` is neither a file nor a bundled chain")).into());
     }
     Ok(chain)
 }
 
-fn name_hint(name: &str) -> String {
+fn unknown(name: &str, problem: &str) -> Usage {
     let names: Vec<String> = bundled::ALL.iter().map(|chain| chain.name.to_owned()).collect();
-    netsplit_spec::typo_hint(name, &names)
+    Usage(
+        bundled::removal(name)
+            .unwrap_or_else(|| format!("{problem}{}", netsplit_spec::typo_hint(name, &names))),
+    )
 }
 
 #[cfg(test)]
@@ -68,6 +69,9 @@ mod tests {
             assert_eq!(name(file).unwrap(), None, "{file}");
         }
         assert!(name("bitcoind").unwrap_err().to_string().ends_with("did you mean `bitcoin`?"));
-        assert!(name("lodestar").unwrap_err().to_string().contains("ethereum"));
+        assert!(name("prysm").unwrap_err().to_string().contains("ethereum-devnet"));
+        assert!(
+            name("ethereum").unwrap_err().to_string().ends_with("no longer bundled: use `ethereum-devnet`")
+        );
     }
 }
