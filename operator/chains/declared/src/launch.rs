@@ -366,7 +366,10 @@ mod tests {
             else {
                 unreachable!()
             };
-            let plan = netsplit_plan::plan_testnet(&testnet);
+            let mut plan = netsplit_plan::plan_testnet(&testnet);
+            for node in &mut plan.nodes {
+                node.peers = (0..4 + full).filter(|peer| *peer != node.index).collect();
+            }
             sample_nodes(&plan).iter().map(|node| node.index).collect::<Vec<_>>()
         };
         assert_eq!(sample(96), Vec::from_iter(0..100));
