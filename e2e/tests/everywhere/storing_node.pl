@@ -50,13 +50,22 @@ setsockopt($server, $sol_socket, $so_reuseaddr, 1) or die $!;
 bind($server, pack('S n x12', $af_inet, 26601)) or die $!;
 listen($server, 256) or die $!;
 $/ = "\r\n\r\n";
-while (accept(my $client, $server)) {
-    my ($call, $argument) = <$client> =~ m{^GET /(\w+)/?(\d*)};
-    log_clock_steps();
-    if ($call ne 'add') {
-        answer($client, $call eq 'block' ? $blocks[$argument - 1] : scalar @blocks);
+vec(my $listening, fileno $server, 1) = 1;
+my @adds;
+while (1) {
+    # Reads go first. In one queue with the load's many calls, they would fall behind for good on a slow disk.
+    if (!@adds or select(my $ready = $listening, undef, undef, 0) > 0) {
+        accept(my $client, $server) or last;
+        my ($call, $argument) = <$client> =~ m{^GET /(\w+)/?(\d*)};
+        log_clock_steps();
+        if ($call eq 'add') {
+            push @adds, [$client, $argument];
+        } else {
+            answer($client, $call eq 'block' ? $blocks[$argument - 1] : scalar @blocks);
+        }
         next;
     }
+    my ($client, $argument) = @{shift @adds};
     # Each block has a page of its own, so that it needs new space and rewrites no earlier block.
     push @blocks, sprintf("%-4095s\n", qq("id-$argument"));
     syswrite($store, $blocks[-1]) or die "cannot write: $!\n";
