@@ -17,7 +17,7 @@ impl HasForm for Expectation {
 
 fn read(report: &mut Report, node: &Node, path: &str) -> Option<Expectation> {
     // `- agreement` reads as `- agreement: {}`.
-    if let Value::Scalar { text, quoted: false } = &node.value
+    if let Value::Scalar { text, .. } = &node.value
         && let Some(kind) = Expectation::KINDS.iter().find(|kind| kind.word == text)
     {
         let word = kind.word;

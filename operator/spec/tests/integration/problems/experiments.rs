@@ -242,6 +242,7 @@ fn each_kind_of_error_in_an_experiment() {
         (ex("{stal: {within: 5s}}"), format!("{e}: "), "unknown field `stal`, did you mean `stall`?"),
         (ex("stall: {}"), format!("{e}.stall.within: "), "is missing"),
         (ex("stall"), format!("{e}: "), "`stall` needs a time"),
+        (ex("\"stall\""), format!("{e}: "), "`stall` needs a time"),
         (
             ex("stall: {within: 15s}"),
             format!("{e}.stall.within: "),
