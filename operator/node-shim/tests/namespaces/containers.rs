@@ -101,7 +101,7 @@ fn the_images_user_and_variables_apply() {
         let own = variables(&[("B", "own")]);
         let env = |root: &Root| run(&mut root.entry().command(&["env".into()], &own, &lab.folder).unwrap());
         assert_eq!(env(&app), format!("A=image\nB=own\nHOME={home}\nPATH=/usr/bin:/bin\nXDG_DATA_HOME=/x\n"));
-        assert!(env(&plain).contains("PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin\n"));
+        assert!(env(&plain).ends_with("PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin\n"));
     });
 }
 
