@@ -17,6 +17,9 @@ pub struct TestnetPlan {
     /// The declaration of the chain, or `None` if the chain is built in.
     #[serde(skip)]
     pub declaration: Option<Arc<Declaration>>,
+    /// The value of the Chain's `finalityBlocks`.
+    #[serde(skip)]
+    pub finality_blocks: Option<u32>,
     /// The folder against which the relative paths of the groups' programs are resolved.
     #[serde(skip)]
     pub folder: Option<PathBuf>,
@@ -113,7 +116,7 @@ impl PlannedNode {
 impl TestnetPlan {
     /// Returns how long a transaction usually takes to become final.
     pub fn time_to_finality(&self) -> Duration {
-        if let Some(blocks) = self.declaration.as_ref().and_then(|chain| chain.finality_blocks) {
+        if let Some(blocks) = self.finality_blocks {
             return self.block_time * (blocks + 1);
         }
         match self.consensus {
@@ -253,6 +256,7 @@ pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
         name: testnet.name.clone(),
         chain: testnet.chain.clone(),
         declaration: testnet.declared().map(|chain| testnet.completed(&chain)),
+        finality_blocks: testnet.finality_blocks(),
         folder: testnet.folder.clone(),
         genesis: None,
         seed: testnet.seed(),

@@ -107,6 +107,7 @@ impl Declaration {
     fn take_current_rules(&mut self) {
         let Some(current) = find(&self.name).map(Bundled::declaration) else { return };
         self.grace_period = current.grace_period;
+        self.finality_blocks.clone_from(&current.finality_blocks);
         self.lowest_height.clone_from(&current.lowest_height);
         self.has_block.clone_from(&current.has_block);
         self.max_lost_blocks = current.max_lost_blocks.filter(|_| self.loses_recent_blocks);

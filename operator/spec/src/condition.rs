@@ -1,8 +1,10 @@
-//! Evaluates the `if` of a sidecar or of a Chain's check.
+//! Evaluates the `if` of a sidecar or of a Chain's check, and a number that such a condition chooses.
 //!
 //! The result decides what an experiment may name, so it is needed while a file is validated. MiniJinja only
 //! parses the text here, because an arbitrary expression may take any amount of memory unless a worker evaluates it.
 //! The part that is supported means the same as in any other expression.
+
+use std::ops::RangeInclusive;
 
 use minijinja::{
     machinery::{
@@ -22,6 +24,19 @@ const MAX_BRACKETS: usize = 16;
 
 const UNSUPPORTED: &str = "can only compare `parameters.NAME`, `node.role` or `node.group` with constants: use \
                            `==`, `!=`, `in [...]`, `and`, `or` and `not`";
+
+fn parse(text: &str) -> Result<Expr<'_>, String> {
+    let text = text.trim();
+    if text.starts_with("{{") {
+        return Err("is an expression, not a template: write it without `{{ }}`".to_owned());
+    }
+    if text.len() > MAX_LENGTH || text.matches(['(', '[', '{']).count() > MAX_BRACKETS {
+        return Err(format!(
+            "is too long: at most {MAX_LENGTH} characters and {MAX_BRACKETS} pairs of brackets are allowed"
+        ));
+    }
+    parse_expr(text).map_err(|error| format!("{}: {}", error.kind(), error.detail().unwrap_or_default()))
+}
 
 /// The values that a condition can read, which are the same for all nodes of a group.
 pub(crate) struct Facts<'a> {
@@ -47,18 +62,29 @@ impl<'a> Facts<'a> {
     /// Evaluates all branches of a condition, so that an error does not depend on the values. The error is a
     /// message for the user.
     pub fn satisfy(&self, condition: &str) -> Result<bool, String> {
-        let condition = condition.trim();
-        if condition.starts_with("{{") {
-            return Err("is an expression, not a template: write it without `{{ }}`".to_owned());
+        self.truth(&parse(condition)?)
+    }
+
+    /// Evaluates `NUMBER if CONDITION else NUMBER`. Each number must be in the range, also if it is not chosen.
+    pub fn choose(&self, choice: &str, range: &RangeInclusive<u32>) -> Result<u32, String> {
+        self.number(&parse(choice)?, range)
+    }
+
+    fn number(&self, expression: &Expr<'_>, range: &RangeInclusive<u32>) -> Result<u32, String> {
+        match expression {
+            Expr::IfExpr(choice) if let Some(otherwise) = &choice.false_expr => {
+                let (first, second) =
+                    (self.number(&choice.true_expr, range)?, self.number(otherwise, range)?);
+                Ok(if self.truth(&choice.test_expr)? { first } else { second })
+            }
+            Expr::Const(constant) if constant.value.is_integer() => (u32::try_from(constant.value.clone())
+                .ok())
+            .filter(|number| range.contains(number))
+            .ok_or_else(|| format!("must be between {} and {}", range.start(), range.end())),
+            _ => {
+                Err("must be a whole number, or a choice such as `32 if parameters.fast else 128`".to_owned())
+            }
         }
-        if condition.len() > MAX_LENGTH || condition.matches(['(', '[', '{']).count() > MAX_BRACKETS {
-            return Err(format!(
-                "is too long: at most {MAX_LENGTH} characters and {MAX_BRACKETS} pairs of brackets are allowed"
-            ));
-        }
-        let parsed = parse_expr(condition)
-            .map_err(|error| format!("{}: {}", error.kind(), error.detail().unwrap_or_default()))?;
-        self.truth(&parsed)
     }
 
     fn truth(&self, expression: &Expr<'_>) -> Result<bool, String> {

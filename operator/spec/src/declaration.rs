@@ -7,6 +7,7 @@ use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 use serde::{Deserialize, Serialize};
 
 use crate::batch::BatchFields;
+use crate::finality_blocks::FinalityBlocks;
 use crate::form::{HasForm as _, Written, between, list, text};
 use crate::misbehaviour::MisbehaviourFields;
 use crate::parameters::Parameter;
@@ -81,9 +82,9 @@ pub struct Declaration {
     #[field(or = FinalityRule::Instant)]
     pub finality: FinalityRule,
     /// If `finality` is an expression, the largest number of blocks from a transaction's block to its finality
-    /// on a healthy chain.
+    /// on a healthy chain. It can follow a parameter, as in `32 if parameters.fast else 128`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub finality_blocks: Option<u32>,
+    pub finality_blocks: Option<FinalityBlocks>,
     /// The chain needs more than this fraction of the validators to make blocks, such as `2/3`, or at least
     /// the fraction, as in `>=2/3`. By default, the side of a partition with the most validators is expected
     /// to continue.

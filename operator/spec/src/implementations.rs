@@ -60,7 +60,7 @@ impl Testnet {
         Arc::new(Declaration {
             quorum: first.quorum,
             staked: first.staked,
-            finality_blocks: first.finality_blocks,
+            finality_blocks: first.finality_blocks.clone(),
             start: first.start.clone(),
             setup: first.setup.clone(),
             transfers: first.transfers.clone(),

@@ -41,6 +41,7 @@ mod expectation;
 mod experiment;
 mod fault_id;
 mod files;
+mod finality_blocks;
 mod form;
 mod genesis;
 mod implementations;

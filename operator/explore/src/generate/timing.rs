@@ -51,7 +51,7 @@ impl Timing {
     pub fn of(testnet: &Testnet, settings: &Settings, pace: &Pace) -> Self {
         let declared = testnet.consensus.block_time();
         let depth = testnet.final_depth();
-        let lag = testnet.declared().and_then(|chain| chain.finality_blocks).unwrap_or(depth);
+        let lag = testnet.finality_blocks().unwrap_or(depth);
         let block_time = corrected(declared, pace.block_interval());
         let measured_finality = pace.finality().filter(|time| *time > (block_time * 4).max(Fault::SHORTEST));
         let finality = corrected(declared * lag, measured_finality);

@@ -41,8 +41,10 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     if let FinalityRule::Depth(depth) | FinalityRule::Scaled { depth, .. } = chain.finality {
         between(report, "spec.finality.depth", depth.into(), 1, MAX_DEPTH.into());
     }
-    if let Some(blocks) = chain.finality_blocks {
-        between(report, "spec.finalityBlocks", blocks.into(), 1, 10_000);
+    if let Some(blocks) = &chain.finality_blocks {
+        if let Err(why) = blocks.evaluate(&crate::condition::Facts::sample(chain)) {
+            report.problem("spec.finalityBlocks", why);
+        }
         if !matches!(chain.finality, FinalityRule::Told(_)) && report.was_read("spec.finality") {
             report.problem("spec.finalityBlocks", "applies only if `finality` is an expression: remove it");
         }

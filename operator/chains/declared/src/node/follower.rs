@@ -125,7 +125,7 @@ fn poll_pause(client: &Inner) -> Duration {
     let plan = &client.node.chain.plan;
     let shortest = if plan.nodes.len() <= FEW { POLL } else { POLL_OF_MANY };
     // Where finality takes many blocks, a tenth of one does not matter to any measurement.
-    let is_slow = plan.declaration.as_ref().is_some_and(|chain| chain.finality_blocks.is_some());
+    let is_slow = plan.finality_blocks.is_some();
     if is_slow { (plan.block_time / 10).clamp(shortest, POLL_OF_SLOW) } else { shortest }
 }
 
