@@ -32,7 +32,7 @@ pub fn rows(harness: &Harness) -> Vec<Row> {
 
 pub fn devnet_rows(harness: &Harness) -> Vec<Row> {
     progress("Ethereum with Prysm");
-    let wait = Row::new("2 devnet validators: from the last one up to the genesis", "s", Goal::AtMost, 20.0);
+    let wait = Row::new("2 devnet validators: from the last one up to the genesis", "s", Goal::AtMost, 30.0);
     let own = Row::new("2 devnet validators: netsplit's own time", SHARE, Goal::AtMost, 5.0);
     fill([wait, own], with_prysm(harness))
 }
@@ -61,12 +61,12 @@ fn with_driver(harness: &Harness) -> Result<[f64; 2]> {
 
 fn with_prysm(harness: &Harness) -> Result<[f64; 2]> {
     for variable in ["NETSPLIT_BEACON_CHAIN", "NETSPLIT_VALIDATOR"] {
-        env::var_os(variable).with_context(|| format!("skipped without Prysm: set {variable}"))?;
+        env::var_os(variable).with_context(|| format!("skipped without a minimal Prysm: set {variable}"))?;
     }
     let harness = harness.with_env(vec![("NETSPLIT_GETH", built_geth()?)])?;
     let (testnet, all_up) = thread::scope(|scope| {
-        let up =
-            scope.spawn(|| harness.launch(SLOTS, "{name: n, count: 2}", "chain: {name: ethereum-devnet}"));
+        let chain = "chain: {name: ethereum-devnet, parameters: {preset: minimal, keysPerStake: 8}}";
+        let up = scope.spawn(|| harness.launch(SLOTS, "{name: n, count: 2}", chain));
         while !up.is_finished() && !all_have_answered(&harness) {
             thread::sleep(POLL);
         }

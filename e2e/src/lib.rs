@@ -36,7 +36,7 @@ pub use outcome::{
 };
 pub use pod::process_of_pod;
 pub use process::{Kind, Process, kill, of_state_dir as processes_of};
-pub use programs::{bitcoind, btcd, cometbft, geth, programs, prysm, reth, wasmd};
+pub use programs::{bitcoind, btcd, cometbft, geth, programs, prysm, released_prysm, reth, wasmd};
 pub use shape::shape_differences;
 pub use spec::{Experiment, Testnet, document};
 pub use tools::{address_in, assert_well_formed, observe_script};

@@ -43,7 +43,16 @@ pub fn geth() -> PathBuf {
     built_by_script("geth")
 }
 
-/// Returns the variables that name Prysm's beacon node and validator client, with their values.
+/// Returns the variables that name Prysm's programs for the mainnet preset, with their values.
+pub fn released_prysm() -> Option<[(&'static str, PathBuf); 2]> {
+    let (_, folder) = given("NETSPLIT_RELEASED_PRYSM")?;
+    Some([
+        ("NETSPLIT_BEACON_CHAIN", folder.join("beacon-chain")),
+        ("NETSPLIT_VALIDATOR", folder.join("validator")),
+    ])
+}
+
+/// Returns the variables that name Prysm's programs for the minimal preset, with their values.
 pub fn prysm() -> Option<[(&'static str, PathBuf); 2]> {
     Some([given("NETSPLIT_BEACON_CHAIN")?, given("NETSPLIT_VALIDATOR")?])
 }

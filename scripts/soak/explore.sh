@@ -11,7 +11,7 @@
 #
 # NAME is one of these groups, or one of their searches. The default is the first three groups.
 # The searches gaiad and evmd are in no group, because they need that program on the PATH.
-# The searches with Prysm need NETSPLIT_BEACON_CHAIN and NETSPLIT_VALIDATOR (see docs/guides/ethereum.md).
+# The searches with Prysm need NETSPLIT_BEACON_CHAIN and NETSPLIT_VALIDATOR, built for the minimal preset.
 # SEED, FOR and JOBS override the options of `netsplit explore`. REPORTS is a folder in which to keep the reports.
 set -euo pipefail
 netsplit=$(realpath "${1:?usage: explore.sh FOLDER_OF_BINARIES [NAME...]}")/netsplit

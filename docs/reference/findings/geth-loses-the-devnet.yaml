@@ -1,11 +1,11 @@
 # A devnet loses its final blocks, and stops for good, if all of its geth processes are killed.
 #
-#   export NETSPLIT_GETH=$(scripts/go-node.sh geth 1.17.12)    # docs/guides/ethereum.md says which Prysm you need
+#   export NETSPLIT_GETH=$(scripts/go-node.sh geth 1.17.12)    # Prysm must be built with `-tags minimal`
 apiVersion: netsplit.dev/v1alpha1
 kind: Testnet
 metadata: {name: all-killed}
 spec:
-  chain: {name: ethereum-devnet}
+  chain: {name: ethereum-devnet, parameters: {preset: minimal, keysPerStake: 8, fuluEpoch: 1, slasher: false}}
   blockTime: 2s
   nodes: [{name: v}]
 ---

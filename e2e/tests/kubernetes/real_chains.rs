@@ -75,7 +75,7 @@ fn the_devnet_passes_a_split_with_an_image_for_each_client() {
     let lab = place.lab();
     let file = lab.write("ethereum-devnet.yaml", include_str!("../../../examples/ethereum-devnet.yaml"));
     // The default is for one machine, where no pod has to be scheduled and started.
-    let parameters = "spec.chain.parameters={startWithin: 90s, gethImage: 'registry.example/geth:v1', \
+    let parameters = "spec.chain.parameters={preset: minimal, startWithin: 90s, gethImage: 'registry.example/geth:v1', \
                       beaconImage: 'registry.example/beacon-chain:v1', validatorImage: 'registry.example/validator:v1'}";
     let ended = lab.start(&["run", &file, "--set", parameters]).wait(2 * RUN_LIMIT);
     println!("{}{}", ended.stderr, ended.stdout);

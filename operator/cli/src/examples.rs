@@ -55,7 +55,7 @@ pub static ALL: &[Example] = &[
     example!("examples", "cosmos-faulty.yaml", "gives a Cosmos SDK validator a release with another app hash; the run fails"),
     example!("examples", "cosmos-pruning.yaml", "restarts Cosmos SDK nodes that prune differently, and cuts their power"),
     example!("examples", "cosmos-state-sync.yaml", "lets a Cosmos SDK node join from a snapshot, under a mixed load and queries"),
-    example!("examples", "ethereum-devnet.yaml", "splits four Ethereum validators (geth and Prysm) in half, under a mixed load"),
+    example!("examples", "ethereum-devnet.yaml", "splits two Ethereum validators (geth and Prysm), under a mixed load"),
     example!("examples", "ethereum-devnet-power.yaml", "cuts the power of an Ethereum validator", "ethereum-devnet.yaml"),
     example!("examples", "ethereum-devnet-join.yaml", "lets an Ethereum node join by checkpoint sync and snap sync", "ethereum-devnet.yaml"),
     example!("examples", "ethereum-devnet-fork.yaml", "splits two Ethereum validators across the Fulu fork"),

@@ -1,11 +1,11 @@
-# Ethereum's proof of stake from the Electra fork on, with unchanged clients. Each node runs an execution client and a beacon
+# Ethereum's proof of stake from the Fulu fork on, with unchanged clients. Each node runs an execution client and a beacon
 # node, and a validator also runs a validator client. All clients use the same ports, so that a group can replace one of them.
 apiVersion: netsplit.dev/v1alpha1
 kind: Chain
 metadata: {name: ethereum-devnet}
 spec:
   about: today's Ethereum with geth or reth, and Prysm; whole seconds a slot
-  install: put geth or reth on the PATH, and Prysm's `beacon-chain` and `validator`, built for the Chain's `preset`
+  install: put geth or reth on the PATH, and Prysm's `beacon-chain` and `validator`
   hints:
     genesis state has not been initialized: >-
       Prysm's `beacon-chain` cannot read the genesis, probably because it was built for the other preset.
@@ -21,11 +21,11 @@ spec:
     consensus: {type: string, default: prysm, values: [prysm], about: the beacon node and the validator client}
     sync: {type: string, default: genesis, values: [genesis, checkpoint], about: how a full node syncs after a `join`}
     prunes: {type: boolean, default: false, about: "whether the group's own settings make a node remove or skip old blocks"}
-    slasher: {type: boolean, default: false, about: whether the beacon node looks for double votes and reports them}
-    preset: {type: string, default: minimal, values: [minimal, mainnet], about: the preset for which the consensus clients were built}
+    slasher: {type: boolean, default: true, about: whether the beacon node looks for double votes and reports them}
+    preset: {type: string, default: mainnet, values: [minimal, mainnet], about: the preset for which the consensus clients were built}
     chainId: {type: integer, default: 1337, about: the chain ID}
-    keysPerStake: {type: integer, default: 8, about: the number of validator keys for each unit of stake}
-    fuluEpoch: {type: integer, default: 1, about: the epoch of the Fulu fork}
+    keysPerStake: {type: integer, default: 32, about: the number of validator keys for each unit of stake}
+    fuluEpoch: {type: integer, default: 0, about: "the epoch of the Fulu fork, before which the chain is at Electra"}
     gloasEpoch: {type: integer, default: 0, about: "the epoch of the Gloas fork, or 0 for none"}
     blobSchedule: {type: string, default: "", about: a JSON list of the forks that change the number of blobs}
     accounts: {type: string, default: "", about: "further accounts and contracts, as in `alloc` of genesis.json"}
@@ -47,7 +47,7 @@ spec:
       validatorMetrics: {port: 5064, process: validator}
   staked: true
   quorum: ">=2/3"
-  start: {within: "{{ parameters.startWithin or (14 + 4 * (nodes | length)) ~ 's' }}"}
+  start: {within: "{{ parameters.startWithin or (20 + 8 * (nodes | length)) ~ 's' }}"}
   gracePeriod: 1m
   keys: {execution: secp256k1, beacon: secp256k1, jwt: secp256k1}
   files:
@@ -152,7 +152,7 @@ spec:
     ~ ((rpc('eth_getBlockByNumber', height | hex, false).timestamp | number - genesisTime) // blockSeconds), port='beacon')
   # Unlike the standard call, this one does not fail before the first finality.
   finality: "(rpc('eth_getHeaderByNumber', 'finalized') or {'number': 0}).number | number"
-  finalityBlocks: 32
+  finalityBlocks: 128 if parameters.preset == 'mainnet' else 32
   block:
     get: rpc('eth_getBlockByNumber', height | hex, false)
     id: it.hash
@@ -162,9 +162,15 @@ spec:
     results: rpc('eth_getBlockReceipts', it.hash) | map(attribute='status')
     success: "0x1"
     misbehaviour:
+      # The next block has the root of this one's beacon block. A slot does not always find it: if finality jumps several
+      # epochs, Prysm answers 404 for the slots in between until it has imported its next block.
       evidence: >-
-        get('/eth/v2/beacon/blocks/' ~ ((it.timestamp | number - genesisTime) // blockSeconds), port='beacon').data.message.body.proposer_slashings
-        + get('/eth/v2/beacon/blocks/' ~ ((it.timestamp | number - genesisTime) // blockSeconds), port='beacon').data.message.body.attester_slashings
+        get('/eth/v2/beacon/blocks/' ~ (rpc('eth_getHeaderByNumber', (it.number | number + 1) | hex)
+        or {'parentBeaconBlockRoot': (it.timestamp | number - genesisTime) // blockSeconds}).parentBeaconBlockRoot,
+        port='beacon').data.message.body.proposer_slashings
+        + get('/eth/v2/beacon/blocks/' ~ (rpc('eth_getHeaderByNumber', (it.number | number + 1) | hex)
+        or {'parentBeaconBlockRoot': (it.timestamp | number - genesisTime) // blockSeconds}).parentBeaconBlockRoot,
+        port='beacon').data.message.body.attester_slashings
       accused: >-
         item.signed_header_1.message.proposer_index if item.signed_header_1 is defined
         else item.attestation_1.attesting_indices | select('in', item.attestation_2.attesting_indices)
@@ -193,3 +199,11 @@ spec:
         range(parameters.keysPerStake * validators | selectattr('index', 'lt', node.index) | map(attribute='stake') | sum,
         parameters.keysPerStake * validators | selectattr('index', 'le', node.index) | map(attribute='stake') | sum) | map('string') | list,
         port='beacon').data | map(attribute='is_live') | list
+    # Evidence counts once it is final, which takes longer than most runs go on after their last fault.
+    slashings:
+      about: no validator is slashed, or about to be
+      partOfRecovery: true
+      withinBlocks: 128
+      holds: >-
+        not (get('/eth/v1/beacon/pool/proposer_slashings', port='beacon').data or get('/eth/v2/beacon/pool/attester_slashings', port='beacon').data
+        or get('/eth/v1/beacon/states/head/validators?status=active_slashed&status=exited_slashed', port='beacon').data)

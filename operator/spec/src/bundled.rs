@@ -74,6 +74,7 @@ const EARLIER_DIGESTS: &[(&str, &str)] = &[
     ("ethereum-devnet", "47bc7109"),
     ("litecoin", "b55ae43e"),
     ("cosmos", "08edb035"),
+    ("ethereum-devnet", "a9a098eb"),
 ];
 
 pub fn find(name: &str) -> Option<&'static Bundled> {

@@ -1,8 +1,8 @@
 //! Runs the bundled chain `ethereum-devnet` with geth, reth and Prysm, and its genesis and load with geth alone.
 
-use std::time::Duration;
+use std::{path::PathBuf, time::Duration};
 
-use netsplit_e2e::{Edit as _, Lab, document, exit, geth, prysm, reth};
+use netsplit_e2e::{Edit as _, Lab, document, exit, geth, prysm, released_prysm, reth};
 use serde_json::{Value, json};
 
 use super::local_commands;
@@ -16,22 +16,26 @@ fn lab() -> Lab {
     lab
 }
 
-fn lab_with_prysm() -> Option<Lab> {
-    let prysm = prysm()?;
+fn lab_with(prysm: [(&'static str, PathBuf); 2]) -> Lab {
     let mut lab = lab();
     for (variable, path) in prysm {
         lab.set(variable, &path);
     }
-    Some(lab)
+    lab
+}
+
+/// Returns the chain with short epochs.
+fn minimal() -> Value {
+    json!({ "name": "ethereum-devnet", "parameters": { "preset": "minimal", "keysPerStake": 8 } })
 }
 
 #[test]
 fn geth_and_reth_agree_after_a_split_and_a_restart_of_all_nodes() {
     let Some((variable, reth)) = reth() else { return };
-    let Some(mut lab) = lab_with_prysm() else { return };
+    let Some(mut lab) = prysm().map(lab_with) else { return };
     lab.set(variable, &reth);
     let testnet = json!({
-        "chain": { "name": "ethereum-devnet" },
+        "chain": minimal(),
         "blockTime": "2s",
         "nodes": [{ "name": "a" }, { "name": "b", "chain": { "parameters": { "execution": "reth" } } }],
         "load": { "transfersPerSecond": 5, "accounts": 40, "mix": { "transfers": 5, "calls": 2, "failures": 1 } },
@@ -55,11 +59,11 @@ fn geth_and_reth_agree_after_a_split_and_a_restart_of_all_nodes() {
 /// The node follows the chain in both runs, and the other validator finalizes it alone.
 #[test]
 fn a_killed_validator_client_passes_and_one_that_no_longer_votes_fails() {
-    let Some(lab) = lab_with_prysm() else { return };
+    let Some(lab) = prysm().map(lab_with) else { return };
     // If an epoch's last block is missing, only the votes of six of its eight slots are included in time. With an
     // eighth of the stake offline, those can be less than two thirds, which delays finality by an epoch.
     let testnet = json!({
-        "chain": { "name": "ethereum-devnet" },
+        "chain": minimal(),
         "blockTime": "2s",
         "nodes": [{ "name": "small", "stake": 1 }, { "name": "large", "stake": 15 }],
     });
@@ -85,13 +89,38 @@ fn a_killed_validator_client_passes_and_one_that_no_longer_votes_fails() {
     lab.assert_nothing_left();
 }
 
+/// The second validator client begins to sign with the run's last fault, so the evidence is final only after the recovery.
+#[test]
+fn a_double_vote_after_the_last_fault_fails_the_run() {
+    let Some(lab) = prysm().map(lab_with) else { return };
+    let twin = "validator --accept-terms-of-use --datadir data/twin --chain-config-file genesis/config.yaml --graffiti twin \
+                --wallet-dir validator-keys/prysm --wallet-password-file validator-keys/password.txt \
+                --disable-monitoring --disable-ephemeral-log-file --beacon-rpc-provider=127.0.0.1:1";
+    let testnet = json!({
+        "chain": minimal(),
+        "blockTime": "2s",
+        "nodes": [{ "name": "careful", "stake": 3 }, { "name": "careless", "sidecars": [{ "name": "twin", "command": twin }] }],
+    });
+    let to = json!({ "args": ["--beacon-rpc-provider=127.0.0.1:4000"] });
+    let experiment = json!({
+        "testnet": "twin",
+        "faults": [{ "at": "0s", "upgrade": ["careless"], "process": "twin", "to": to }],
+        "expect": [{ "recover": { "within": "2m" } }],
+    });
+    let both = document("Testnet", "twin", &testnet) + &document("Experiment", "twin", &experiment);
+    let ended = lab.start(&["run", &lab.write("twin.yaml", &both)]).wait(RUN_LIMIT);
+    println!("{}{}", ended.stderr, ended.stdout);
+    assert!(ended.code == Some(exit::FAILED) && ended.stdout.contains("against careless-0 (validator "));
+    lab.assert_nothing_left();
+}
+
 #[test]
 fn the_commands_for_the_devnet_end_as_the_guide_says() {
-    let Some(lab) = lab_with_prysm() else { return };
+    let Some(lab) = released_prysm().map(lab_with) else { return };
     let commands = local_commands("docs/guides/ethereum.md");
     assert_eq!(commands.iter().filter(|command| command.starts_with("run ethereum-devnet")).count(), 5);
     for command in commands {
-        let ended = lab.start(&command.split_whitespace().collect::<Vec<_>>()).wait(RUN_LIMIT);
+        let ended = lab.start(&command.split_whitespace().collect::<Vec<_>>()).wait(3 * RUN_LIMIT);
         println!("{}{}", ended.stderr, ended.stdout);
         if command == "run ethereum-devnet-slashing.yaml" {
             assert_eq!(ended.code, Some(exit::FAILED));
