@@ -2,7 +2,9 @@
 
 use std::{
     borrow::Cow,
+    cell::LazyCell,
     sync::{Arc, OnceLock},
+    time::Duration,
 };
 
 use crate::{Declaration, Document, Testnet};
@@ -75,6 +77,16 @@ const EARLIER_DIGESTS: &[(&str, &str)] = &[
     ("litecoin", "b55ae43e"),
     ("cosmos", "08edb035"),
     ("ethereum-devnet", "a9a098eb"),
+    ("cosmos", "76e96b41"),
+    ("ethereum", "b224faee"),
+    ("ethereum", "080d8288"),
+    ("ethereum", "266d827a"),
+    ("ethereum", "ad9c6c21"),
+    ("clique", "d8dd2887"),
+    ("clique", "7dddce24"),
+    ("clique", "86de82b4"),
+    ("clique", "f00143df"),
+    ("clique", "4045b49f"),
 ];
 
 pub fn find(name: &str) -> Option<&'static Bundled> {
@@ -106,7 +118,11 @@ impl Bundled {
 impl Declaration {
     /// See [`Testnet::with_current_rules`].
     fn take_current_rules(&mut self) {
-        let Some(current) = find(&self.name).map(Bundled::declaration) else { return };
+        let Some(current) = find(&self.name).map(Bundled::declaration) else {
+            // No parameter of a removed chain prunes, so nothing excuses a missing block.
+            (self.grace_period, self.lowest_height) = (Some(Duration::from_mins(1)), Some("1".to_owned()));
+            return;
+        };
         self.grace_period = current.grace_period;
         self.finality_blocks.clone_from(&current.finality_blocks);
         self.lowest_height.clone_from(&current.lowest_height);
@@ -130,7 +146,8 @@ impl Declaration {
     }
 
     fn is_earlier_bundled(&self) -> bool {
-        find(&self.name).is_some() && EARLIER_DIGESTS.contains(&(self.name.as_str(), self.digest().as_str()))
+        let digest = LazyCell::new(|| self.digest());
+        EARLIER_DIGESTS.iter().any(|(name, earlier)| *name == self.name && *earlier == *digest)
     }
 }
 

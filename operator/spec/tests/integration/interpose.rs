@@ -124,6 +124,41 @@ fn a_stored_bundled_chain_is_judged_by_the_current_rules() {
 }
 
 #[test]
+fn a_stored_chain_that_is_no_longer_bundled_must_keep_its_blocks() {
+    let text = include_str!("../../../../docs/reference/findings/clique.yaml");
+    let documents = netsplit_spec::parse(text, "clique.yaml").unwrap();
+    let [Document::Chain(current)] = &documents[..] else { panic!("{documents:?}") };
+    let mut stored = (**current).clone();
+    (stored.lowest_height, stored.grace_period) = (Some("none if node.customized else 1".to_owned()), None);
+    let (mut testnet, _) = read("chain: {name: etcd},", "").unwrap();
+    testnet.declaration = Some(stored.into());
+    let judged = testnet.with_current_rules().declaration.clone().unwrap();
+    assert_eq!(judged.lowest_height.as_deref(), Some("1"));
+    assert_eq!(judged.grace_period, Some(std::time::Duration::from_mins(1)));
+}
+
+#[test]
+fn the_blocks_until_finality_follow_a_parameter() {
+    for (parameters, blocks) in [("{}", 128), ("{preset: minimal}", 32)] {
+        let (testnet, _) =
+            read(&format!("chain: {{name: ethereum-devnet, parameters: {parameters}}},"), "").unwrap();
+        assert_eq!(testnet.finality_blocks(), Some(blocks));
+    }
+    let text = netsplit_spec::bundled::find("ethereum-devnet").unwrap().text;
+    for (wrong, problem) in [
+        ("'mainnet' else 0", "must be between 1 and 10000"),
+        ("'mainnet'", "or a choice such as"),
+        ("'mainnet' else 4 * 8", "or a choice such as"),
+        ("'main' else 32", "mainnet"),
+    ] {
+        let problems = netsplit_spec::parse(&text.replace("'mainnet' else 32", wrong), "c.yaml")
+            .unwrap_err()
+            .to_string();
+        assert!(problems.contains("spec.finalityBlocks: ") && problems.contains(problem), "{problems}");
+    }
+}
+
+#[test]
 fn a_chain_that_is_no_longer_bundled_names_its_successor() {
     let problems = read("chain: {name: ethereum},", "").unwrap_err();
     assert!(problems.contains("no longer bundled: use `ethereum-devnet`"), "{problems}");
