@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, sync::LazyLock};
 
-pub use netsplit_backend::{UsageText, split_tag};
+pub use netsplit_backend::{UsageText, is_stack_trace, split_tag};
 use regex::Regex;
 
 /// Matches terminal colour codes. Many logs have them between words, where a user does not see them.

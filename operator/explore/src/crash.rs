@@ -19,6 +19,8 @@ const MARKS: [&str; 4] = ["panic: ", "fatal error: ", "FATAL", "Assertion"];
 const GO_RUNTIME: [&str; 4] = ["runtime.", "internal/", "sync.", "log."];
 /// The text between the message of a Go panic and its function.
 const IN_FUNCTION: &str = " | in ";
+/// The text before the last line of a node that has logged no crash message.
+const AFTER_LINE: &str = " | after ";
 /// The line between a Rust program's error and its causes.
 const CAUSES: &str = "Caused by:";
 /// The keys under which a log in JSON has the message and the error.
@@ -49,9 +51,15 @@ fn panicking_function(lines: &[String]) -> Option<String> {
     Some(steady_path(function.trim_end_matches(|one: char| one.is_ascii_digit() || one == '.')))
 }
 
-/// Splits the [`message`] of a Go panic into its text and the part that names its function.
-pub(crate) fn split_function(message: &str) -> Option<(&str, &str)> {
-    Some(message.split_at(message.rfind(IN_FUNCTION)?))
+/// Returns the text that identifies a crash by its last line, because it has no [`message`].
+pub(crate) fn after_line(last: &str) -> Option<String> {
+    let words = without_numbers(json_message(last).as_deref().unwrap_or(last).split_whitespace())?;
+    Some(format!("{AFTER_LINE}{words}"))
+}
+
+/// Splits the description of a crash before the function of a Go panic, or before the text of [`after_line`].
+pub(crate) fn split_detail(message: &str) -> Option<(&str, &str)> {
+    Some(message.split_at(message.find(AFTER_LINE).or_else(|| message.rfind(IN_FUNCTION))?))
 }
 
 /// If `lines` begins with a panic, returns the following lines that distinguish it from other panics. Lines

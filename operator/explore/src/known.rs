@@ -34,10 +34,14 @@ impl Signature {
             Reason::NotRecovered => "",
             _ => &failure.symptom.what,
         };
+        // An exit status alone would accept every other crash whose message is not recognized.
+        let is_bare_exit = failure.symptom.reason == Reason::NodeExited && !failure.has_crash_message();
+        let last_line = failure.facts.message.as_deref().filter(|_| is_bare_exit);
+        let message = message.to_owned() + &last_line.and_then(crash::after_line).unwrap_or_default();
         let point = case.crash().and_then(|fault| fault.before.as_ref());
         Self {
             reason: failure.symptom.reason.to_string(),
-            message: Some(message.to_owned()).filter(|message| !message.is_empty()),
+            message: Some(message).filter(|message| !message.is_empty()),
             check: failure.expected.check.clone(),
             phase: point.map(|point| point.phase.as_str().to_owned()),
             folder: point.map(|point| folder_of(point.pattern()).to_owned()),
@@ -64,11 +68,11 @@ impl Signature {
         self.reason == failure.reason && fields.all(|(pattern, text)| matches(pattern, text))
     }
 
-    /// Returns this entry with the function of a Go panic, if only that keeps it from accepting the failure.
+    /// Returns this entry with the function of a Go panic or a crash's last line, if only that keeps it from accepting the failure.
     pub(crate) fn replacement_for(&self, failure: &Self) -> Option<Self> {
-        let (text, function) = crash::split_function(failure.message.as_deref()?)?;
+        let (text, detail) = crash::split_detail(failure.message.as_deref()?)?;
         let plain = Self { message: Some(text.to_owned()), ..failure.clone() };
-        let message = Some(format!("{}{function}", self.message.as_ref()?));
+        let message = Some(format!("{}{detail}", self.message.as_ref()?));
         (self.accepts(&plain) && !self.accepts(failure)).then(|| Self { message, ..self.clone() })
     }
 
@@ -114,7 +118,7 @@ pub(crate) fn first_new(failures: &[Failure], is_known: impl Fn(&Failure) -> boo
 
 #[cfg(test)]
 mod tests {
-    use netsplit_plan::experiment::Problem;
+    use netsplit_plan::experiment::{Problem, legacy};
 
     use super::*;
     use crate::trial::unconditional;
@@ -151,6 +155,22 @@ mod tests {
             assert_eq!(new.replacement_for(&other), None);
         }
         assert_eq!(with("panic: closed").replacement_for(&one), None);
+    }
+
+    #[test]
+    fn crashes_without_a_message_differ_by_their_last_lines() {
+        let experiment = serde_json::json!({ "name": "e", "testnet": "t", "faults": [], "expect": [] });
+        let case = Case::of(serde_json::from_value(experiment).unwrap());
+        let after = |line: &str| {
+            let text = format!("n-2 exited during the run, at 3.10s: exited (1); it logged: {line}");
+            let facts = Box::new(legacy::facts(&Reason::NodeExited, &text));
+            let failure = unconditional(Problem { facts, ..Problem::new(Reason::NodeExited, text) });
+            Signature::of(&failure, &case)
+        };
+        let (one, other) = (after("18:00 cannot open the wal"), after("18:00 the roots differ"));
+        assert!(one.accepts(&after("19:30 cannot open the wal")) && !one.accepts(&other), "{one}");
+        let bare = Signature { message: Some("exited (1)".to_owned()), ..one.clone() };
+        assert_eq!(bare.replacement_for(&one), Some(one));
     }
 
     #[test]

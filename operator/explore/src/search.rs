@@ -208,8 +208,8 @@ impl Search {
         self.live.known.iter().map(move |entry| (entry, has_matched(entry)))
     }
 
-    /// Returns the entries of `--known` that lack only the function of a Go panic that was found, each with the entry
-    /// that accepts this panic.
+    /// Returns the entries of `--known` that lack only the function or the last line of a crash that was found, each
+    /// with the entry that accepts this crash.
     pub fn replacements(&self) -> impl Iterator<Item = (&Signature, Signature)> {
         self.live.known.iter().flat_map(|old| {
             let seen = self.found().flat_map(|finding| &finding.signatures);

@@ -23,11 +23,16 @@ const HOOK_PANICS: [&str; 2] = ["The application panicked", "A panic occurred"];
 const GO_PANICS: [&str; 5] = ["panic: ", "fatal error: ", "SIGSEGV: ", "SIGABRT: ", "SIGBUS: "];
 /// The words that remain of a panic message if a relay has quoted it, or has put a prefix before it.
 const PANIC_WORDS: [&str; 3] = ["panic:", "panicked", "fatal error:"];
-/// How the frames of JavaScript and Java stack traces begin. They would push their error out of the last lines.
-const STACK_FRAMES: [&str; 2] = ["    at ", "\tat "];
+/// How the lines below the error in JavaScript and Java stack traces begin.
+const STACK_TRACE: [&str; 4] = ["    at ", "\tat ", "\t... ", "Node.js v"];
 /// The time within which a process must exit for a panic message outside of a shutdown to explain that.
 const FATAL_WITHIN: Duration = Duration::from_secs(2);
 const ESCAPE: char = '\u{1b}';
+
+/// Returns whether a line is a part of a stack trace that would push its error out of a log's last lines.
+pub fn is_stack_trace(line: &[u8]) -> bool {
+    STACK_TRACE.iter().any(|start| line.starts_with(start.as_bytes()))
+}
 
 /// The end of a process's output. It takes a bounded amount of memory, however much is written.
 #[derive(Clone, Debug, Default)]
@@ -87,7 +92,7 @@ impl Tail {
             message.push_str("...");
             message.push_str(&shortened(printable(last.trim_ascii())));
         }
-        if self.usage.takes(&line) || STACK_FRAMES.iter().any(|start| line.starts_with(start.as_bytes())) {
+        if self.usage.takes(&line) || is_stack_trace(&line) {
             return;
         }
         if self.lines.len() == LAST_LINES {
@@ -187,9 +192,11 @@ mod tests {
 
     #[test]
     fn an_error_stays_the_last_line_despite_stack_frames_or_a_usage_text() {
-        for rest in
-            ["    at open (a.js:1:2)\n", "Usage:\n  gaiad start [flags]\n\nFlags:\n      --abci string\n"]
-        {
+        for rest in [
+            "    at open (a.js:1:2)\n\nNode.js v26.0.0\n",
+            "\tat a.B.c(B.java:1)\n\t... 1 more\n",
+            "Usage:\n  gaiad start [flags]\n\nFlags:\n      --abci string\n",
+        ] {
             let mut tail = Tail::default();
             tail.push(format!("Error: locked\n{}", rest.repeat(9)).as_bytes());
             assert_eq!(tail.summary().lines, ["Error: locked"]);

@@ -5,7 +5,7 @@ mod excerpt;
 use std::collections::BTreeMap;
 
 use netsplit_engine::{
-    log_text::{UsageText, split_tag},
+    log_text::{UsageText, is_stack_trace, split_tag},
     outcome::{NodeLog, RunOutcome},
 };
 use netsplit_explore::{MAX_PANIC_LINES, panic_text, without_backtrace};
@@ -140,7 +140,8 @@ fn is_error(line: &str) -> bool {
 fn relevant(log: &str, has_ended: bool) -> Vec<String> {
     // `compare` identifies a panic by its lines, which have no tags in the reports of earlier releases.
     let lines = log.lines().map(|line| split_tag(line).1);
-    let (lines, reason) = without_usage(lines.filter(|line| !line.trim().is_empty()));
+    let (lines, reason) =
+        without_usage(lines.filter(|line| !line.trim().is_empty() && !is_stack_trace(line.as_bytes())));
     let end = without_backtrace(&lines).len();
     let last = if has_ended { end.saturating_sub(LAST)..end } else { 0..0 };
     let errors: Vec<usize> =
@@ -322,6 +323,15 @@ mod tests {
                 RunOutcome { logs: logs.clone(), exits, ..netsplit_engine::outcome::sample::failed() };
             assert_eq!(crash_lines(&outcome, "a").unwrap_or_default(), line.as_slice());
         }
+    }
+
+    #[test]
+    fn an_exception_is_shown_despite_its_long_stack_trace() {
+        let log = format!(
+            "Caused by: java.io.IOException: no wal\n{}\t... 1 more\n",
+            "\tat a.B.c(B.java:1)\n".repeat(30)
+        );
+        assert_eq!(relevant(&log, true), ["Caused by: java.io.IOException: no wal"]);
     }
 
     #[test]

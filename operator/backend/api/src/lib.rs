@@ -46,6 +46,7 @@ pub use netsplit_node_shim::{
     join::MAX_BYTES as MAX_JOIN_BYTES,
     launch::{Launch, Patch, Sidecar},
     node_log::split_tag,
+    output::is_stack_trace,
     redirection::{INCOMPLETE_LOG, REMINDER, REPEATING_LOG, TAIL_RESTARTS},
     script::Script,
     usage_text::UsageText,

@@ -92,12 +92,12 @@ pub(super) fn unmatched_summary(search: &Search) -> impl Iterator<Item = String>
     unmatched(search).take(SHOWN).map(ToString::to_string).chain(more)
 }
 
-/// Says how to replace each entry that lacks the function of a Go panic.
+/// Says how to replace each entry that lacks the function of a Go panic, or the last line of another crash.
 pub(super) fn replacements(search: &Search) -> impl Iterator<Item = String> {
     search.replacements().map(|(old, new)| {
         format!(
-            "this known entry names no function, so it does not accept a Go panic: {old}\n  \
-             if it means the following panic, replace it with:\n  - {}",
+            "this known entry does not tell one crash from another, so it accepts none: {old}\n  \
+             if it means the following crash, replace it with:\n  - {}",
             serde_json::json!(new)
         )
     })
