@@ -227,7 +227,11 @@ fn another_program_runs_with_its_own_prefix_denomination_and_genesis() {
     init.args(["init", "own", "--home", "own", "--default-denom", "ucoin"]).env("HOME", lab.work());
     assert!(init.output().unwrap().status.success());
     let genesis = fs::read_to_string(lab.work().join("own/config/genesis.json")).unwrap();
-    lab.write("genesis.json", &genesis.edited(r#""max_entries": 7"#, r#""max_entries": 9"#));
+    let mut genesis: Value = genesis.parse().unwrap();
+    genesis["genesis_time"] = "2099-01-01T00:00:00Z".into();
+    genesis["app_state"]["staking"]["params"]["max_entries"] = 9.into();
+    genesis["app_state"]["staking"]["params"]["min_commission_rate"] = "0.250000000000000000".into();
+    lab.write("genesis.json", &genesis.to_string());
     let testnet = "
 apiVersion: netsplit.dev/v1alpha1
 kind: Testnet

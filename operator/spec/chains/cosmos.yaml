@@ -6,6 +6,15 @@ metadata: {name: cosmos}
 spec:
   about: a Cosmos SDK chain, with your own program
   install: put the program on the PATH, or set `chain.parameters.binary` to its path
+  hints:
+    pool balance is different from: >-
+      a pool of `staking` has tokens that no validator of the genesis explains: remove its entry from `app_state.bank.balances`
+    distribution module balance does not match: >-
+      copy `app_state.distribution.fee_pool` together with that module's entry in `app_state.bank.balances`, or neither
+    "genesisValidators[": remove `consensus.validators` from the genesis, because netsplit does not have their keys
+    exceeds block max gas: raise `consensus.params.block.max_gas` in the genesis to 200000, which a genesis transaction needs
+    cannot unmarshal number into Go value of type string: >-
+      the genesis has a number where the SDK expects a string: put the value in quotes, and end a patch's template with `| string`
   parameters:
     binary: {type: string, example: wasmd, about: "the node's program, as a name on the PATH or a path"}
     denom: {type: string, example: stake, about: "the denomination of stakes, transfers and fees"}
@@ -69,6 +78,14 @@ spec:
         refuse: >-
           `app_state.staking.validators` of `chain.parameters.genesis` has bonded validators, whose keys netsplit does not have:
           use a genesis from before the chain's start, and copy the state of other modules into it
+      # The address of the bonded pool is the same on every chain, apart from its prefix and checksum.
+      - if: >-
+          parameters.genesis
+          and ((((parameters.genesis | fromjson).app_state | default({})).bank | default({})).balances | default([]) or [])
+          | selectattr('coins') | map(attribute='address') | join(' ') | split('1fl48vsnmsdzcv85q5d2q4z5ajdha8yu3') | list | length > 1
+        refuse: >-
+          `app_state.bank.balances` of `chain.parameters.genesis` has the stake of another chain's validators:
+          remove the entry of the `bonded_tokens_pool`, whose address contains 1fl48vsnmsdzcv85q5d2q4z5ajdha8yu3
       # A group's own settings may turn on snapshots, too.
       - if: >-
           nodes | selectattr('parameters.sync', 'eq', 'state') | list
@@ -84,6 +101,8 @@ spec:
       - replace: {file: shared/config/genesis.json, text: '"stake"', by: "{{ parameters.denom | tojson }}"}
       - patch: {file: shared/config/genesis.json, set: {app_state.staking.params.bond_denom: "{{ parameters.denom }}"}}
       - {if: parameters.genesis, write: "{{ parameters.genesis }}", to: shared/config/genesis.json}
+      # A node would sleep until a time in the future. The program replaces this one by the present.
+      - {if: parameters.genesis, patch: {file: shared/config/genesis.json, add: {genesis_time: "0001-01-01T00:00:00Z"}}}
       # Verdicts count on the declared stakes, so no validator may be left out, or be jailed for downtime.
       - patch:
           file: shared/config/genesis.json
@@ -123,10 +142,16 @@ spec:
           {{ parameters.binary }} genesis gentx {{ node.name }} {{ node.stake * parameters.tokensPerStake }}{{ parameters.denom }}
           --home . --keyring-backend test --chain-id {{ parameters.chainId or testnet }} --ip {{ node.host }}
           {% if parameters.gentxFee %} --fees {{ parameters.gentxFee }}{{ parameters.denom }} {% endif %}
+          {% set staking = (((parameters.genesis or '{}') | fromjson).app_state | default({})).staking | default({}) %}
+          {% set least = (staking.params | default({})).min_commission_rate | default(0) %}
+          {% if least | float > 0.1 %} --commission-rate {{ least }} --commission-max-rate 1 {% endif %}
         otherwise: >-
           {{ parameters.binary }} gentx {{ node.name }} {{ node.stake * parameters.tokensPerStake }}{{ parameters.denom }}
           --home . --keyring-backend test --chain-id {{ parameters.chainId or testnet }} --ip {{ node.host }}
           {% if parameters.gentxFee %} --fees {{ parameters.gentxFee }}{{ parameters.denom }} {% endif %}
+          {% set staking = (((parameters.genesis or '{}') | fromjson).app_state | default({})).staking | default({}) %}
+          {% set least = (staking.params | default({})).min_commission_rate | default(0) %}
+          {% if least | float > 0.1 %} --commission-rate {{ least }} --commission-max-rate 1 {% endif %}
       - {in: validators, copy: config/gentx, to: ../shared/config/gentx}
       - to: shared/accounts.json
         write: |
