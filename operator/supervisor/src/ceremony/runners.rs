@@ -72,12 +72,16 @@ fn ensure_success(ended: &Output) -> io::Result<()> {
     if ended.status.success() {
         return Ok(());
     }
-    let said = if ended.stderr.is_empty() { &ended.stdout } else { &ended.stderr };
+    // The cause may be in either stream.
+    let said = [last_lines(&ended.stdout), last_lines(&ended.stderr)].concat();
+    Err(io::Error::other(format!("{}: {}", ended.status, said.join("\n"))))
+}
+
+fn last_lines(output: &[u8]) -> Vec<String> {
     let mut usage = UsageText::default();
-    let lines = said.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty());
-    let lines: Vec<String> = lines.filter(|line| !usage.takes(line)).map(printable).collect();
-    let last_lines = lines[lines.len().saturating_sub(10)..].join("\n");
-    Err(io::Error::other(format!("{}: {last_lines}", ended.status)))
+    let lines = output.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty());
+    let mut lines: Vec<String> = lines.filter(|line| !usage.takes(line)).map(printable).collect();
+    lines.split_off(lines.len().saturating_sub(10))
 }
 
 #[cfg(test)]
@@ -92,5 +96,7 @@ mod tests {
             b"Usage:\n  chaind gentx\n\nFlags:\n  -y, --yes\n\n\x1b[31mno module epochs\x1b[0m\n".into();
         let ended = Output { status: std::process::ExitStatus::from_raw(1 << 8), stdout: Vec::new(), stderr };
         assert_eq!(ensure_success(&ended).unwrap_err().to_string(), "exit status: 1: no module epochs");
+        let ended = Output { stdout: b"the cause\n".into(), stderr: b"a warning\n".into(), ..ended };
+        assert_eq!(ensure_success(&ended).unwrap_err().to_string(), "exit status: 1: the cause\na warning");
     }
 }
