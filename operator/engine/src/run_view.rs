@@ -1,6 +1,8 @@
 //! A view of the newest experiment with expectations, for code that watches a testnet without running the
 //! experiment.
 
+use std::collections::BTreeSet;
+
 use netsplit_plan::{
     PlannedFault,
     experiment::{Phase, State, TimelineEvent, Verdict},
@@ -15,7 +17,7 @@ pub struct RunView {
     pub started_ms: u64,
     /// The time from which faults are timed, once the baseline has begun.
     pub zero_ms: Option<u64>,
-    /// All planned faults, including those that have not begun.
+    /// The planned faults. Those that have not begun are left out once there is a verdict.
     pub faults: Vec<PlannedFault>,
     pub timeline: Vec<TimelineEvent>,
     /// The verdict. It is `None` while the run is in progress, and if the run ended without one.
@@ -48,6 +50,10 @@ impl RunView {
         for own in self.faults.iter_mut().filter(|own| own.trigger.is_some()) {
             let begun = state.faults().find(|begun| begun.plan.id == own.id);
             own.at_ms = begun.map_or(own.at_ms.max(run_ms.next_multiple_of(1_000)), |begun| begun.plan.at_ms);
+        }
+        if self.verdict.is_some() {
+            let begun: BTreeSet<&str> = state.faults().map(|begun| begun.plan.id.as_str()).collect();
+            self.faults.retain(|own| begun.contains(own.id.as_str()));
         }
         let known = self.timeline.len();
         self.timeline.extend(state.timeline().iter().skip(known).cloned());
