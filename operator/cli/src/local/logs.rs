@@ -5,6 +5,7 @@ use std::{
     fs::File,
     io::{self, BufRead as _, BufReader, ErrorKind, Seek as _, SeekFrom},
     path::Path,
+    sync::LazyLock,
     time::Duration,
 };
 
@@ -21,6 +22,10 @@ use crate::targets::{LogEntry, Logged, Updates};
 const POLL: Duration = Duration::from_millis(200);
 /// How much of a log's end is searched first for its last lines.
 const FIRST_WINDOW: u64 = 64 << 10;
+/// A line's timestamp begins within this many bytes, as in `ERROR [01-31|12:00:00.500]`.
+const LONGEST_LEVEL: usize = 8;
+
+static THIS_YEAR: LazyLock<i16> = LazyLock::new(|| Offset::UTC.to_datetime(Timestamp::now()).year());
 
 pub fn logged(dir: &TestnetDir) -> Result<Logged> {
     let entries = match std::fs::read_dir(dir.nodes()) {
@@ -140,13 +145,19 @@ impl Log {
     }
 }
 
-/// Parses the timestamp at the start of a line, either as `2026-01-31T12:00:00.5Z` or as CometBFT's
-/// `I[2026-01-31|12:00:00.500]`. The latter has no time zone, but all nodes of a testnet use the same zone.
+/// Parses the timestamp at the start of a line, which may follow a level or a bracket. If it has no time zone, all
+/// nodes of a testnet still use the same one.
 fn time(line: &str) -> Option<Timestamp> {
     let line = without_colours(split_tag(line).1);
-    let word = line.split(' ').next()?;
-    let Some((_level, rest)) = word.split_once('[') else { return word.parse().ok() };
-    let local: DateTime = rest.strip_suffix(']')?.replace('|', "T").parse().ok()?;
+    let start = line.bytes().take(LONGEST_LEVEL).position(|byte| byte.is_ascii_digit())?;
+    let mut words = line[start..].split([' ', '|', ']']);
+    let date = words.next()?;
+    if let Ok(whole) = date.parse() {
+        return Some(whole);
+    }
+    // geth leaves out the year.
+    let year = if date.len() == "01-31".len() { format!("{}-", *THIS_YEAR) } else { String::new() };
+    let local: DateTime = format!("{year}{date}T{}", words.next()?).parse().ok()?;
     Offset::UTC.to_timestamp(local).ok()
 }
 
@@ -155,6 +166,21 @@ mod tests {
     use std::io::Write as _;
 
     use super::*;
+
+    #[test]
+    fn the_times_of_cometbft_geth_prysm_and_btcd_are_read() {
+        let year = *THIS_YEAR;
+        for line in [
+            format!("{year}-01-31T12:00:00.5Z INFO a"),
+            format!("I[{year}-01-31|12:00:00.500] a"),
+            "INFO [01-31|12:00:00.500] a".to_owned(),
+            format!("[{year}-01-31 12:00:00.50]  INFO a"),
+            format!("{year}-01-31 12:00:00.500 [INF] a"),
+        ] {
+            assert_eq!(time(&line), Some(format!("{year}-01-31T12:00:00.5Z").parse().unwrap()), "{line}");
+        }
+        assert_eq!(time("   12: main at 12:00:00"), None);
+    }
 
     #[test]
     fn the_last_lines_are_whole_wherever_they_begin() {
