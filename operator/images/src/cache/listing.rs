@@ -44,12 +44,12 @@ impl Cache {
         self.describe(&matching(name_or_id_or_digest, &self.names()?, self.ids()?))
     }
 
-    /// Removes the images that [`Self::find`] returns, with all their names. If one of the images is open in any
-    /// process, none is removed.
+    /// Removes the images that [`Self::find`] returns. If one of them is open in any process, none is removed. Given a
+    /// name, an image that has other tags loses only this name, and is returned with no other.
     pub fn remove(&self, name_or_id_or_digest: &str) -> Result<Vec<Listed>, Error> {
         self.sweep()?;
         let ids = matching(name_or_id_or_digest, &self.names()?, self.ids()?);
-        let listed = self.describe(&ids)?;
+        let mut listed = self.describe(&ids)?;
         if listed.is_empty() {
             return Err(Error::NotCached(printable(name_or_id_or_digest)));
         }
@@ -59,7 +59,17 @@ impl Cache {
             Locked::Busy => Err(Error::InUse(name_or_id_or_digest.to_owned())),
         };
         ids.iter().try_for_each(|id| lock(id).map(drop))?;
-        for id in &ids {
+        let forms = Name::parse(name_or_id_or_digest).map_or_default(|name| name.local_forms());
+        for (id, image) in ids.iter().zip(&mut listed) {
+            let (named, others): (Vec<_>, Vec<_>) =
+                image.names.iter().cloned().partition(|it| forms.contains(it));
+            if !named.is_empty() && others.iter().any(|name| !name.contains('@')) {
+                self.update_names(|names| {
+                    names.entries.retain(|it| it.id != *id || !named.contains(&it.name));
+                })?;
+                image.names = named;
+                continue;
+            }
             // As in `insert`, the lock on the work comes before the lock on the image.
             self.exclusively(id.hex(), &Silent, |work| {
                 let Some(_lock) = lock(id)? else { return Ok(()) };

@@ -27,6 +27,17 @@ fn reading_creates_nothing() {
 }
 
 #[test]
+fn an_image_stays_until_its_last_tag_is_removed() {
+    let lab = Lab::new();
+    lab.load(&version("1").saved(&["chain:v1", "chain:v2"]), None).unwrap();
+    lab.cache.remove("chain:v1").unwrap();
+    assert_fails!(lab.resolve("chain:v1"), Error::NotFound(_));
+    assert_eq!(lab.cache.find("chain:v2").unwrap().len(), 1);
+    lab.cache.remove("chain:v2").unwrap();
+    assert_eq!(lab.cache.list().unwrap(), []);
+}
+
+#[test]
 fn an_image_is_removed_by_name_or_id_unless_it_is_open() {
     let (lab, built) = (Lab::new(), version("1"));
     let other = lab.load(&version("2").saved(&["other"]), None).unwrap();
