@@ -51,13 +51,25 @@ fn unquoted(text: &str) -> Result<Json, String> {
     let is_number = text.contains(|one: char| one.is_ascii_digit()) && text.parse::<f64>().is_ok()
         || text.strip_prefix("0x").is_some_and(|digits| u64::from_str_radix(digits, 16).is_ok());
     match text.parse::<Number>() {
-        Ok(number) if number.is_i64() || text.contains(['.', 'e', 'E']) => Ok(number.into()),
+        Ok(number) if number.is_i64() => Ok(number.into()),
+        Ok(number) if text.contains(['.', 'e', 'E']) => {
+            if significant_digits(text) == significant_digits(&number.to_string()) {
+                return Ok(number.into());
+            }
+            Err(format!("`{shown}` would be rounded to {number}: write that, or the string `\"{shown}\"`"))
+        }
         _ if is_number => Err(format!(
             "`{shown}` is not a plain decimal number within 64 bits: write one, or the string `\"{shown}\"`. In a patch, \
              the template `\"{{{{ {shown} }}}}\"` gives a larger number"
         )),
         _ => Ok(text.into()),
     }
+}
+
+fn significant_digits(number: &str) -> String {
+    let digits: String =
+        number.chars().take_while(|one| !matches!(one, 'e' | 'E')).filter(char::is_ascii_digit).collect();
+    digits.trim_matches('0').to_owned()
 }
 
 impl HasForm for ParameterValue {
