@@ -105,6 +105,9 @@ def store(block: Json, path: Path) -> None:
         file.flush()
         os.fsync(file.fileno())
     new.rename(path)
+    folder = os.open(BLOCKS, os.O_RDONLY)
+    os.fsync(folder)
+    os.close(folder)
 
 
 def advance(leader: str | None, genesis: Json, slot_seconds: int) -> None:
