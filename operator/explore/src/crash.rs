@@ -144,7 +144,15 @@ fn cause(lines: &[String]) -> Option<&str> {
     // An error may end with a list of its causes, as in the Bitcoin family.
     let title = lines.iter().rposition(|line| !line.starts_with("- "))?;
     let has_list = title + 1 < lines.len() && last_error(&lines[..=title]).is_some();
-    last_error(lines).or(has_list.then_some(last))
+    last_error(lines).or(has_list.then_some(last)).or_else(|| Some(&lines[go_trace(lines)?.checked_sub(1)?]))
+}
+
+/// Returns the place of the first line of the last Go stack trace. Loggers print one below a fatal error, too.
+pub fn go_trace<T: AsRef<str>>(lines: &[T]) -> Option<usize> {
+    lines
+        .iter()
+        .map(T::as_ref)
+        .rposition(|line| line.starts_with("goroutine ") && line.ends_with("[running]:"))
 }
 
 /// Returns the first crash message that other lines may follow, such as a failed assertion.
@@ -230,6 +238,7 @@ mod tests {
                  a.org/b/v2/db.(*DB).Load.func2(0x0)\n\tdb.go:41 +0x2c\nmain.main()",
                 Some("panic: nil map | in a.org/b/db.(*DB).Load.func"),
             ),
+            ("F0109 a.go:4] no wal\ngoroutine 1 [running]:\n/src/a.go:4 +0x1d", Some("no wal")),
             ("INFO peers:\n- none", None),
             ("4:10PM INF TRANSFERRED", None),
             ("ERROR peer lost\nINFO new block", None),

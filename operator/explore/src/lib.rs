@@ -45,7 +45,7 @@ mod variation;
 
 pub use case::Case;
 pub use coverage::Pairs;
-pub use crash::{MAX_PANIC_LINES, may_be_one_crash, panic_text, without_backtrace};
+pub use crash::{MAX_PANIC_LINES, go_trace, may_be_one_crash, panic_text, without_backtrace};
 pub use finding::{Finding, Original, Rate, Stage};
 pub use generate::{Drawn, Generator, Refusal, Settings, Style, UpgradePath};
 pub use history::{HeadSample, Heads, History, Measured, MeasuredFault, Storm, Unproven};

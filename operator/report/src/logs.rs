@@ -8,7 +8,7 @@ use netsplit_engine::{
     log_text::{UsageText, is_stack_trace, split_tag},
     outcome::{NodeLog, RunOutcome},
 };
-use netsplit_explore::{MAX_PANIC_LINES, panic_text, without_backtrace};
+use netsplit_explore::{MAX_PANIC_LINES, go_trace, panic_text, without_backtrace};
 use netsplit_plan::experiment::{ExitCause, ExitEvent, ProcessExit};
 use netsplit_spec::MAIN_PROCESS;
 use serde_json::Value;
@@ -146,7 +146,8 @@ fn relevant(log: &str, has_ended: bool) -> Vec<String> {
     let last = if has_ended { end.saturating_sub(LAST)..end } else { 0..0 };
     let errors: Vec<usize> =
         (0..lines.len()).rev().filter(|place| is_error(lines[*place])).take(ERRORS).collect();
-    let places = last.chain(errors.iter().copied()).chain(reason.filter(|_| has_ended));
+    let above_trace = go_trace(&lines).into_iter().flat_map(|title| title.saturating_sub(1)..=title);
+    let places = last.chain(errors.iter().copied()).chain(above_trace.chain(reason).filter(|_| has_ended));
     let mut shown: BTreeMap<usize, String> = places.map(|place| (place, plain(lines[place]))).collect();
     for first in errors {
         shown.extend((first..).zip(panic_lines(&lines[first..])));
@@ -332,6 +333,8 @@ mod tests {
             "\tat a.B.c(B.java:1)\n".repeat(30)
         );
         assert_eq!(relevant(&log, true), ["Caused by: java.io.IOException: no wal"]);
+        let log = format!("F0109 no wal\ngoroutine 1 [running]:\n{}", "main.f()\n\ta.go:4\n".repeat(30));
+        assert_eq!(relevant(&log, true)[..2], ["F0109 no wal", "goroutine 1 [running]:"]);
     }
 
     #[test]
