@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the searches of docs/reference/findings.md, and prints for each whether it had the expected result.
+# Runs searches for planted, published and new bugs, and prints for each whether it had the expected result.
 # Usage: explore.sh FOLDER_OF_BINARIES [NAME...]
 #
 #   planted     seven defects of a test node, each of which must be found

@@ -1,5 +1,19 @@
 # btcd takes a database for complete as soon as its folder exists.
 #
+# `openDB` in database/ffldb/db.go looks only for the folder `metadata`. After a kill just after btcd has created it, each start
+# fails until you remove the folder. No block is lost. The error depends on the call before which btcd is killed:
+#
+#   the write of MANIFEST-000000         database entry point either missing or corrupted
+#   the write of CURRENT.0               corrupted or incomplete CURRENT file
+#   its rename to CURRENT (this file)    write cursor does not exist
+#
+# Without netsplit, let strace kill the first start:
+#
+#   strace -f -e inject=write:signal=KILL -P "$PWD/d/simnet/blocks_ffldb/metadata/CURRENT.0" \
+#       btcd --simnet --nolisten --norpc -b "$PWD/d"
+#
+# To build the affected release:
+#
 #   export NETSPLIT_BTCD=$(scripts/btcd.sh)/btcd
 apiVersion: netsplit.dev/v1alpha1
 kind: Testnet

@@ -1,5 +1,8 @@
 # The applications are killed while blocks are made. CometBFT begins to shut down, and can hang in that.
 #
+# It logs `Did the application crash?`, and keeps answering API requests. It never exits, so it is never restarted, and misses
+# `recover` (NotRecovered).
+#
 #   make cometbft; export NETSPLIT_COMETBFT=/path/to/cometbft NETSPLIT_ABCI_CLI=/path/to/abci-cli
 apiVersion: netsplit.dev/v1alpha1
 kind: Testnet

@@ -1,5 +1,9 @@
 # A member of etcd 3.5.5 that crashes in a defragmentation applies some writes twice (etcd-io/etcd#14685).
 #
+# A defragmentation first commits the member's pending writes, but does not record that they have been applied. After a crash,
+# the member applies them again, and its revisions no longer match those of the other members (Fork). This file kills it just
+# before it creates the new database file. The bug is fixed in 3.5.6, and 3.4.23 does not show it.
+#
 #   export NETSPLIT_ETCD=$(scripts/go-node.sh etcd 3.5.5)
 apiVersion: netsplit.dev/v1alpha1
 kind: Testnet

@@ -1,5 +1,21 @@
 # geth never starts again if it is killed while it moves its first blocks to the freezer.
 #
+# The freezer is a set of append-only tables for final blocks. geth flushes them one by one, so a crash can leave some empty.
+# `Freezer.repair` in core/rawdb/freezer.go takes an empty table for a newly added one, and marks the missing blocks as pruned.
+# Headers and hashes must never be pruned, so each start fails with an error such as
+# `panic: non-prunable freezer table headers has non-zero tail: 6`.
+#
+# If only the receipts are missing, geth rewinds its head to a block that now counts as pruned. It then hangs after
+# `Head block missing, resetting chain`, or exits with `truncation below tail`. After a power loss in the first freeze, it can
+# also keep running, log `header at chain cutoff mismatched`, and never catch up.
+#
+# This file needs no consensus client. It restarts geth to trigger a freeze, and kills it after it has flushed the first table
+# (NodeExited). Without netsplit, let strace kill the second start, with the genesis, script and options below:
+#
+#   strace -f -e inject=pwrite64:signal=KILL -P "$PWD/data/geth/chaindata/ancient/chain/headers.meta" geth --datadir data ...
+#
+# To build the affected release:
+#
 #   export NETSPLIT_GETH=$(scripts/go-node.sh geth 1.17.12)
 apiVersion: netsplit.dev/v1alpha1
 kind: Chain

@@ -8,6 +8,17 @@ exits with 1 if any was INVALID. Run it as root in a network namespace of its ow
     unshare -n sh -c 'ip link set lo up && ./geth-rejects-its-chain.py GETH'
 """
 
+# Only a chain of at most 64 blocks is affected. The source suggests this cause, which no patch has confirmed:
+#
+#   1. The kill loses the states in memory, so geth rewinds its head to the genesis. It takes this for an unfinished snap
+#      sync, despite `--syncmode full`.
+#   2. For a target of at most 64 blocks, `syncToHead` in eth/downloader/downloader.go disables the state database, but never
+#      reaches the step that enables it.
+#   3. Executing block 1 fails with `layer stale`, and geth records this local error as a bad block.
+#
+# geth recovers if it is restarted once the chain is past block 64, or if its consensus client keeps sending it new blocks. A
+# kill alone may therefore not show the bug in a testnet. A graceful shutdown and `--state.scheme=hash` both avoid it.
+
 import argparse
 import base64
 import hmac

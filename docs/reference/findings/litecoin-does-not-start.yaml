@@ -1,5 +1,11 @@
 # Litecoin Core replaces settings.json at each start, without syncing the new file. A power loss soon afterwards leaves
 # the file empty, and the node refuses to start.
+#
+# The node exits with `Unable to parse settings file` (NodeExited). A kill does not show the bug.
+#
+# Without netsplit, run the node on a loop device, kill it, and shut the file system down without flushing it. On a default
+# ext4, the bug shows only after the node's first start, because ext4 protects a file that replaces an existing one. xfs does
+# not.
 apiVersion: netsplit.dev/v1alpha1
 kind: Testnet
 metadata: {name: litecoin}

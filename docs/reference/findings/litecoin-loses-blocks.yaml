@@ -1,5 +1,8 @@
 # All four nodes of Litecoin Core are killed, and come back without the blocks of this young chain.
 # The run is Invalid (LossNotBounded), because no block survives.
+#
+# By design, a killed node loses its recent blocks, and can get them back only from a peer that still has them. The bundled
+# chain `litecoin` declares this with `losesRecentBlocks`. Without that field, the run fails.
 apiVersion: netsplit.dev/v1alpha1
 kind: Testnet
 metadata: {name: litecoin}

@@ -1,5 +1,15 @@
 # A node that crashes while it creates a database does not start again.
 #
+# goleveldb writes a new database's MANIFEST before the file CURRENT, which points to it. After a crash in between, it takes the
+# folder for a damaged database, and each start fails with `database entry point either missing or corrupted` (NodeExited). Only
+# a node without data is affected, so no block is lost. CometBFT's own databases have the same bug.
+#
+# Without netsplit, let strace kill the first start:
+#
+#   strace -f -e inject=fsync:signal=KILL -P "$PWD/home/data/application.db/MANIFEST-000000" wasmd start --home "$PWD/home"
+#
+# To build the affected release:
+#
 #   make wasmd    # prints the program, which has to be on the PATH
 apiVersion: netsplit.dev/v1alpha1
 kind: Testnet

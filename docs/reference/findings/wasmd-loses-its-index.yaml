@@ -1,5 +1,8 @@
 # A node that crashes just after a commit never finds the transactions of that block by their hashes.
 #
+# CometBFT indexes a block's transactions after it has committed the block, and does not repeat that after a crash in between.
+# Without netsplit, let strace kill the node when it writes to its index.
+#
 #   make wasmd    # prints the program, which has to be on the PATH
 apiVersion: netsplit.dev/v1alpha1
 kind: Testnet

@@ -1,5 +1,8 @@
 # A node with PebbleDB panics in each shutdown (cosmos/cosmos-sdk#26558).
 #
+# The Cosmos SDK (0.53.9 and 0.54.0) closes the application's database twice, and PebbleDB answers the second call with
+# `panic: pebble: closed` (NodeExited). The first call has already saved the data. Any SIGTERM shows it.
+#
 #   make wasmd    # prints the program, which has to be on the PATH
 apiVersion: netsplit.dev/v1alpha1
 kind: Testnet

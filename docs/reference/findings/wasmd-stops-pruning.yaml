@@ -1,5 +1,9 @@
 # A node that takes snapshots removes no old state after it has joined by state sync.
 #
+# Such a node prunes only up to the first snapshot that it has not taken (pruning/manager.go in the SDK's store, 1.1.2 and
+# 2.0.0). It counts from height 0, so after a state sync it waits for a snapshot that it will never take. It logs nothing, and
+# its database keeps growing. No crash is needed. A node that joins by block sync is not affected.
+#
 #   make wasmd    # prints the program, which has to be on the PATH
 apiVersion: netsplit.dev/v1alpha1
 kind: Testnet
