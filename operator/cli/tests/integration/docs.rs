@@ -92,9 +92,13 @@ fn type_in(folder: &Folder, line: &str) -> bool {
     true
 }
 
+fn yaml_blocks(page: &str) -> impl Iterator<Item = &str> {
+    page.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next())
+}
+
 /// Writes the files that the reader is told to save: the YAML blocks that begin with `# NAME.yaml`.
 fn save_files(folder: &Folder, page: &str) {
-    for block in page.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next()) {
+    for block in yaml_blocks(page) {
         let comment = block.lines().next().and_then(|line| line.strip_prefix("# "));
         if let Some(name) = comment.filter(|name| name.strip_suffix(".yaml").is_some() && !name.contains(' '))
         {
@@ -122,6 +126,22 @@ fn the_commands_of_each_page_work_in_an_empty_folder() {
             .count();
     }
     assert!(typed > 80, "only {typed} commands were found");
+}
+
+#[test]
+fn the_examples_of_expectations_work_on_the_testnet_of_their_page() {
+    const HEADER: &str = "apiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {name: excerpt}\n";
+    let folder = Folder::new();
+    let page = fs::read_to_string(repository().join("docs/reference/expectations.md")).unwrap();
+    save_files(&folder, &page);
+    let excerpts: Vec<&str> = yaml_blocks(&page).filter_map(|block| block.strip_prefix("spec:\n")).collect();
+    assert!(excerpts.len() > 10, "only {} excerpts were found", excerpts.len());
+    for fields in excerpts {
+        println!("{fields}");
+        let experiment = format!("{HEADER}spec:\n  testnet: lab\n{fields}");
+        fs::write(folder.path().join("excerpt.yaml"), experiment).unwrap();
+        folder.ok(["run", "excerpt.yaml", "--dry-run"]);
+    }
 }
 
 mod extended {
