@@ -14,6 +14,9 @@ use std::{
 
 use crate::common::Folder;
 
+/// The guides that continue with the files of the tutorial.
+const SEQUELS: [&str; 2] = ["guides/write-an-experiment.md", "guides/read-a-verdict.md"];
+
 fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
@@ -118,6 +121,10 @@ fn the_commands_of_each_page_work_in_an_empty_folder() {
         println!("{}", page.display());
         let folder = Folder::new();
         let text = fs::read_to_string(&page).unwrap();
+        if SEQUELS.iter().any(|sequel| page.ends_with(sequel)) {
+            let tutorial = repository().join("docs/getting-started/first-experiment.md");
+            save_files(&folder, &fs::read_to_string(tutorial).unwrap());
+        }
         save_files(&folder, &text);
         typed += text
             .lines()
