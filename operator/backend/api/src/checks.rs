@@ -67,7 +67,7 @@ pub enum PortKind {
 }
 
 impl ScriptRequest {
-    /// Returns the script's environment variables, which docs/reference/custom-checks.md lists. `addresses`
+    /// Returns the script's environment variables, which docs/reference/expectations.md lists. `addresses`
     /// must have the `HOST:PORT` at which the script reaches each of `ports`.
     pub fn environment(&self, addresses: &[String]) -> Vec<(String, String)> {
         let ports = || self.ports.iter().zip(addresses);
