@@ -10,7 +10,6 @@ mod comparison;
 mod consensus;
 mod cosmos;
 mod cut;
-mod earlier;
 mod etcd;
 mod ethereum;
 mod explore;
@@ -58,13 +57,10 @@ struct Cli {
     /// as arguments, and prints `key=value` lines for latency_mean_ms, latency_worst_ms, idle_mib and loaded_mib
     #[arg(long, value_name = "FILE")]
     baseline: Option<PathBuf>,
-    /// The netsplit-node of an earlier commit, for the row `earlier`
-    #[arg(long, value_name = "FILE")]
-    old_node: Option<PathBuf>,
     /// Leave the baseline out
     #[arg(long)]
     no_baseline: bool,
-    /// Only these rows: up, throughput, earlier, comparison, latency, cut, heal, peers, scale, news, consensus, ledger, files, chains, etcd, cosmos, ethereum, devnet, interposer, images, logs, explore, overhead, links, kubernetes
+    /// Only these rows: up, throughput, comparison, latency, cut, heal, peers, scale, news, consensus, ledger, files, chains, etcd, cosmos, ethereum, devnet, interposer, images, logs, explore, overhead, links, kubernetes
     #[arg(long, value_delimiter = ',', value_name = "ROWS")]
     only: Vec<measures::Part>,
 }
@@ -99,7 +95,7 @@ fn bench(cli: &Cli) -> Result<()> {
     let baseline = (!cli.no_baseline).then_some(source);
     let runtime = tokio::runtime::Runtime::new().context("cannot start the runtime")?;
     let harness = harness::Harness::new(&programs)?;
-    let rows = runtime.block_on(measures::all(&harness, &plan, &cli.only, baseline, cli.old_node.as_deref()));
+    let rows = runtime.block_on(measures::all(&harness, &plan, &cli.only, baseline));
     if cli.json {
         println!("{}", serde_json::to_string_pretty(&rows)?);
     } else {

@@ -1,6 +1,5 @@
 //! Takes the measurements, in the order of the table's rows.
 
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -24,7 +23,6 @@ const SPLIT: Duration = Duration::from_secs(10);
 pub enum Part {
     Up,
     Throughput,
-    Earlier,
     Comparison,
     Latency,
     Cut,
@@ -97,7 +95,6 @@ pub async fn all(
     plan: &Plan,
     only: &[Part],
     baseline_source: Option<Source<'_>>,
-    old_node: Option<&Path>,
 ) -> Vec<Row> {
     let wanted = |part| only.is_empty() || only.contains(&part);
     let mut rows = Vec::new();
@@ -107,9 +104,6 @@ pub async fn all(
     }
     if wanted(Part::Throughput) {
         rows.extend(throughput(harness, plan));
-    }
-    if only.contains(&Part::Earlier) || only.is_empty() && old_node.is_some() {
-        rows.push(crate::earlier::row(harness, old_node, plan.loads, plan.load_seconds));
     }
     if wanted(Part::Comparison) && baseline_source.is_some() {
         rows.extend(
