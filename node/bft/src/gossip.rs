@@ -30,11 +30,10 @@ pub(crate) struct Peer {
     pub validator: Option<Address>,
     /// The measured round-trip time to the peer.
     pub round_trip: Duration,
-    /// The content of the peer's last [`Message::Mute`], or `None` for a node of protocol version 1.
-    pub mute: Option<(u128, Height)>,
-    /// The content of the peer's last [`Message::Follow`], or `None` for a node of a protocol version
-    /// below 3.
-    pub follows_until: Option<Height>,
+    /// The content of the peer's last [`Message::Mute`].
+    pub mute: (u128, Height),
+    /// The content of the peer's last [`Message::Follow`].
+    pub follows_until: Height,
     /// The height of the peer's last [`Message::Decision`] that this node had not decided yet. It is not
     /// verified.
     pub pushed_height: Height,
@@ -106,8 +105,8 @@ impl Gossip {
             known: HashSet::new(),
             height: 0,
             proof: None,
-            mute: None,
-            follows_until: None,
+            mute: (0, 0),
+            follows_until: 0,
             pushed_height: 0,
             has_served: false,
             validator: None,
@@ -214,7 +213,8 @@ impl Gossip {
 
 impl Peer {
     pub fn muted(&self, height: Height) -> u128 {
-        self.mute.filter(|(_, until)| height < *until).map_or(0, |(validators, _)| validators)
+        let (validators, until) = self.mute;
+        if height < until { validators } else { 0 }
     }
 
     /// Returns whether the peer wants this node to send it the votes and blocks of the validator with this
@@ -226,12 +226,12 @@ impl Peer {
     /// Returns the same as [`Self::listens`] for this node's own votes and blocks, except that only a
     /// follower can mute those. Any other peer is better off receiving them.
     pub fn listens_to_signer(&self, validator: Option<usize>, height: Height) -> bool {
-        self.validator.is_some() || self.follows_until.is_none() || self.listens(validator, height)
+        self.validator.is_some() || self.listens(validator, height)
     }
 
     /// Returns whether the peer wants the decision of this height from this node.
     pub fn follows(&self, height: Height) -> bool {
-        self.follows_until.is_some_and(|until| height < until)
+        height < self.follows_until
     }
 
     pub fn knows(&self, message: &Message) -> bool {

@@ -200,12 +200,12 @@ pub enum Message {
     /// A proposal's block in compact form. A receiver that cannot fill it treats it as a `Have`.
     Outline(Arc<Outline>),
     /// Asks not to be sent the votes and blocks of these validators (bit `i`: validator `i`) below height
-    /// `until`, as others supply them. The first `Mute` of a session also signals support for outlines.
+    /// `until`, as others supply them.
     Mute {
         validators: u128,
         until: Height,
     },
-    /// Asks for each decision below height `until`. A session's first `Follow` signals support for them.
+    /// Asks for each decision below height `until`.
     Follow {
         until: Height,
     },

@@ -120,12 +120,10 @@ impl Mutes {
     }
 
     /// Chooses a follower's feeders among its sources. The first feeder is the source of the validator with
-    /// the lowest index, so a chain of first feeders ends at a validator and has no loop. The result is empty
-    /// if that neighbour cannot push decisions.
-    fn choose_feeders(&self, gossip: &Gossip) -> Vec<PeerId> {
-        let can_feed = |source: &&PeerId| gossip.get(source).is_some_and(|peer| peer.follows_until.is_some());
+    /// the lowest index, so a chain of first feeders ends at a validator and has no loop.
+    fn choose_feeders(&self) -> Vec<PeerId> {
         let mut feeders = Vec::new();
-        for source in self.settled().map(|(_, source)| source).take_while(can_feed) {
+        for (_, source) in self.settled() {
             if self.is_follower && feeders.len() < FEEDERS && !feeders.contains(source) {
                 feeders.push(*source);
             }
@@ -135,7 +133,7 @@ impl Mutes {
 
     /// Updates the mutes and feeders, and returns the messages that inform neighbours of the changes.
     pub fn take_news(&mut self, gossip: &Gossip, height: Height) -> Vec<(PeerId, Message)> {
-        let feeders = self.choose_feeders(gossip);
+        let feeders = self.choose_feeders();
         let is_fed = !feeders.is_empty();
         if is_fed {
             self.feeders = feeders;

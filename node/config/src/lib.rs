@@ -19,8 +19,7 @@ pub use node::{
 pub use problems::{ConfigError, Problem};
 
 /// The environment variable that makes a full node receive all votes, as a validator does, if its value is
-/// `1`. It is not a configuration field, because nodes of earlier releases refuse a configuration with an
-/// unknown field.
+/// `1`.
 pub const ALL_VOTES_VARIABLE: &str = "NETSPLIT_ALL_VOTES";
 
 /// The default port for sessions with peers (TCP) and for discovery (UDP).

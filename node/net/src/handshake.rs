@@ -11,7 +11,7 @@ use netsplit_proto::peer::refusal::Reason;
 use tonic::Streaming;
 
 use crate::config::NetConfig;
-use crate::{Class, PROTOCOL_VERSIONS, PeerKind};
+use crate::{Class, PROTOCOL_VERSION, PeerKind};
 
 /// The maximum number of characters that are kept of a peer's text, which ends up in this node's log and
 /// status.
@@ -55,8 +55,8 @@ impl HandshakeError {
 /// Builds this node's greeting for a connection of `class`.
 pub(crate) fn hello(config: &NetConfig, class: Class, nonce: u64) -> wire::Frame {
     let hello = wire::Hello {
-        protocol_min: *PROTOCOL_VERSIONS.start(),
-        protocol_max: *PROTOCOL_VERSIONS.end(),
+        protocol_min: PROTOCOL_VERSION,
+        protocol_max: PROTOCOL_VERSION,
         chain_id: Bytes::copy_from_slice(config.chain_id.as_bytes()),
         chain_name: shorten(&config.chain_name),
         class: wire_class(class).into(),
@@ -97,11 +97,10 @@ pub(crate) async fn receive(
 
 fn check(config: &NetConfig, class: Class, hello: &wire::Hello) -> Result<PeerHello, HandshakeError> {
     let (min, max) = (hello.protocol_min, hello.protocol_max);
-    if min > *PROTOCOL_VERSIONS.end() || max < *PROTOCOL_VERSIONS.start() {
-        let (from, to) = PROTOCOL_VERSIONS.into_inner();
+    if !(min..=max).contains(&PROTOCOL_VERSION) {
         return Err(HandshakeError::refuse(
             Reason::Protocol,
-            format!("peer protocol {min} to {max} is not supported, only {from} to {to}"),
+            format!("peer protocol {min} to {max} is not {PROTOCOL_VERSION}: update the older netsplit-node"),
         ));
     }
     let chain_id: [u8; 32] = hello.chain_id.as_ref().try_into().map_err(|_| {
@@ -130,12 +129,7 @@ fn check(config: &NetConfig, class: Class, hello: &wire::Hello) -> Result<PeerHe
         node_name: shorten(&hello.node_name),
         agent: shorten(&hello.agent_version),
         nonce: hello.session_nonce,
-        kind: match (max, hello.light) {
-            (1, _) => PeerKind::Version1,
-            (2, false) => PeerKind::Version2,
-            (_, false) => PeerKind::Full,
-            (_, true) => PeerKind::Light,
-        },
+        kind: if hello.light { PeerKind::Light } else { PeerKind::Full },
     })
 }
 
@@ -199,7 +193,7 @@ mod tests {
     #[test]
     fn each_mismatch_has_its_reason() {
         assert_eq!(reason(&wire::Hello { protocol_min: 4, protocol_max: 4, ..greeting() }), Reason::Protocol);
-        assert_eq!(reason(&wire::Hello { protocol_min: 0, protocol_max: 0, ..greeting() }), Reason::Protocol);
+        assert_eq!(reason(&wire::Hello { protocol_min: 1, protocol_max: 2, ..greeting() }), Reason::Protocol);
         assert_eq!(reason(&wire::Hello { chain_id: vec![8; 32].into(), ..greeting() }), Reason::Chain);
         assert_eq!(reason(&wire::Hello { chain_id: vec![9; 31].into(), ..greeting() }), Reason::Malformed);
         let class = wire::Class::Bulk.into();

@@ -43,25 +43,15 @@ pub use config::{Limits, NetConfig, StaticPeer, Timing};
 pub use dial::Caller;
 pub use queue::SendError;
 
-/// Protocol versions that this crate speaks.
-pub const PROTOCOL_VERSIONS: std::ops::RangeInclusive<u32> = 1..=3;
+/// The version of the peer protocol. A peer that does not speak it is refused.
+const PROTOCOL_VERSION: u32 = 3;
 
 /// The kind of a peer, as its greeting declares it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerKind {
-    /// A full node with protocol version 1, which does not support outlines, mutes, stems or proofs.
-    Version1,
-    /// A full node with protocol version 2, which neither pushes decisions nor follows them.
-    Version2,
+    /// A node that relays, accepts Dandelion++ stems, and serves proofs and files.
     Full,
     Light,
-}
-
-impl PeerKind {
-    /// Returns whether the peer accepts Dandelion++ stems, and serves proofs and files.
-    pub fn is_server(self) -> bool {
-        matches!(self, Self::Version2 | Self::Full)
-    }
 }
 
 /// The maximum payload of a frame in either direction, in bytes.
@@ -251,9 +241,9 @@ impl NetHandle {
         Self { interceptor: Some(interceptor), ..self }
     }
 
-    /// Returns the keys of the [servers](PeerKind::is_server) whose session is up.
+    /// Returns the keys of the [full](PeerKind::Full) peers whose session is up.
     pub fn servers(&self) -> Vec<PublicKey> {
-        self.connected().into_iter().filter(|peer| self.kind(peer).is_some_and(PeerKind::is_server)).collect()
+        self.connected().into_iter().filter(|peer| self.kind(peer) == Some(PeerKind::Full)).collect()
     }
 
     /// Returns the keys of the peers whose session is up.

@@ -196,10 +196,8 @@ impl Relay {
             .peers()
             .into_iter()
             .filter(|peer| !self.accepts_strangers || peer.direction == Some(Direction::Outbound));
-        let peers: Vec<_> = chosen
-            .map(|peer| peer.key)
-            .filter(|peer| self.net.kind(peer).is_some_and(PeerKind::is_server))
-            .collect();
+        let peers: Vec<_> =
+            chosen.map(|peer| peer.key).filter(|peer| self.net.kind(peer) == Some(PeerKind::Full)).collect();
         let now = Instant::now();
         let Some(relay) = self.dandelion.route(from, &peers, now) else { return self.end_stem(transactions) };
         let (onward, ended): (Vec<_>, _) =

@@ -24,7 +24,7 @@ pub enum RelayMessage {
     Want(Vec<Hash>),
     Transactions(Vec<SignedTransaction>),
     /// Transactions on their Dandelion++ stem, which have not been announced yet and are meant for this peer
-    /// alone. This message exists since version 2 of the peer protocol.
+    /// alone.
     Stem(Vec<SignedTransaction>),
 }
 

@@ -236,23 +236,24 @@ impl<A: Application, L: LogStorage> Host<A, L> {
     /// Pushes this node's own block to the neighbours that `fit` selects.
     pub(super) fn push_body(&mut self, height: Height, id: &Hash, fit: impl Fn(&PeerId, &Peer) -> bool) {
         let Some(body) = self.bodies.get(height, id).map(|body| body.block.clone()) else { return };
-        let is_outlined = self.push_outline(&body, limits::PART_BYTES, &fit);
+        if self.push_outline(&body, limits::PART_BYTES, &fit) {
+            return;
+        }
         for (index, total, bytes) in bodies::cut(body.bytes(), self.config.part_bytes) {
             let part = Message::BlockPart(BlockPart { height, id: *id, index, total, bytes });
-            self.gossip.spread_to(part, |id, peer| fit(id, peer) && (!is_outlined || peer.mute.is_none()));
+            self.gossip.spread_to(part, &fit);
         }
     }
 
-    /// Pushes the block's outline to the neighbours that `fit` selects and that support outlines. Returns
-    /// `false` if there are none, or if the outline is too large.
+    /// Pushes the block's outline to the neighbours that `fit` selects. Returns `false` if there are none,
+    /// or if the outline is too large.
     fn push_outline(
         &mut self,
         block: &Block,
         max_bytes: usize,
         fit: impl Fn(&PeerId, &Peer) -> bool,
     ) -> bool {
-        let fit = |id: &PeerId, peer: &Peer| peer.mute.is_some() && fit(id, peer);
-        let Some(outline) = self.outline_for(block, max_bytes, fit) else { return false };
+        let Some(outline) = self.outline_for(block, max_bytes, &fit) else { return false };
         self.gossip.spread_to(Message::Outline(Arc::new(outline)), fit);
         true
     }

@@ -58,7 +58,7 @@ impl<A: Application, L: LogStorage> Host<A, L> {
 
     pub(super) fn on_follow(&mut self, from: PeerId, until: Height) {
         let Some(peer) = self.gossip.get_mut(&from) else { return };
-        peer.follows_until = Some(until);
+        peer.follows_until = until;
         // The peer may have muted the votes of a height that this node has decided in the meantime.
         if self.last_commit.height > 0 && peer.follows(self.last_commit.height) && peer.may_ask(self.now) {
             let decision = Decision { commit: self.last_commit.clone(), outline: None };

@@ -29,7 +29,7 @@ use crate::context::{Addr, At, Ctx, Members};
 use crate::gossip::{Gossip, Peer};
 use crate::guard::Guard;
 use crate::io::{Input, Output, PeerId};
-use crate::message::{Message, limits};
+use crate::message::limits;
 use crate::mutes::Mutes;
 use crate::pool::Pool;
 use crate::search::Searches;
@@ -167,8 +167,6 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
                 self.host.peer_gone(&peer);
                 self.host.gossip.up(peer, now);
                 self.send_status(peer, true);
-                self.host.gossip.direct(peer, Message::Mute { validators: 0, until: 0 });
-                self.host.gossip.direct(peer, Message::Follow { until: 0 });
                 self.host.send_mutes();
             }
             Input::PeerDown(peer) => self.host.peer_gone(&peer),

@@ -34,7 +34,7 @@ impl<A: Application, L: LogStorage> Engine<A, L> {
             Message::Outline(outline) => self.on_outline(from, &outline)?,
             Message::Mute { validators, until } => {
                 if let Some(peer) = self.host.gossip.get_mut(&from) {
-                    peer.mute = Some((validators, until));
+                    peer.mute = (validators, until);
                 }
                 self.host.send_mutes();
             }

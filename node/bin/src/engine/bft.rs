@@ -6,7 +6,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use netsplit_bft::{Application, Engine, Fatal, Input, LogStorage, Message, Output, RoundState};
 use netsplit_chain::CheckedSnapshot;
-use netsplit_net::{Class, NetEvent, NetHandle, PeerKind};
+use netsplit_net::{Class, NetEvent, NetHandle};
 use netsplit_proto::node as wire;
 use netsplit_store::Store;
 use tracing::{debug, info, warn};
@@ -148,10 +148,6 @@ impl<S: Store, L: LogStorage> Bft<S, L> {
     fn perform(&mut self, outputs: Vec<Output>, inbox: &mut Inbox) {
         for output in outputs {
             match output {
-                Output::Send { to, message: Message::Mute { .. } }
-                    if self.net.kind(&to) == Some(PeerKind::Version1) => {}
-                Output::Send { to, message: Message::Follow { .. } }
-                    if self.net.kind(&to) != Some(PeerKind::Full) => {}
                 Output::Send { to, message } => {
                     if matches!(message, Message::SyncRequest { .. }) {
                         self.metrics.sync_requests.inc();
