@@ -124,7 +124,7 @@ impl Meter {
     }
 }
 
-/// Reads the totals that a shim has published. A shim of an earlier release publishes none.
+/// Reads the totals that a shim has published.
 pub fn read(folder: &Path) -> io::Result<Option<CpuWait>> {
     let text = processes::read(folder, FILE)?;
     let parse = |(measured, waited): (&str, &str)| {
@@ -133,7 +133,7 @@ pub fn read(folder: &Path) -> io::Result<Option<CpuWait>> {
     Ok(text.split_once(' ').and_then(parse))
 }
 
-/// Reads the resident memory that a shim has published, in bytes. A shim of an earlier release publishes none.
+/// Reads the resident memory that a shim has published, in bytes.
 pub fn read_memory(folder: &Path) -> io::Result<Option<u64>> {
     Ok(processes::read(folder, MEMORY_FILE)?.parse().ok())
 }

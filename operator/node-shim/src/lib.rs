@@ -236,8 +236,7 @@ impl FromStr for Status {
                 },
                 left: Duration::from_millis(read("left")?.parse().ok()?),
                 restarts: read("restarts")?.parse().ok()?,
-                // A shim of an earlier release does not report this field.
-                upgrade: read("upgrade").unwrap_or("0").parse().ok()?,
+                upgrade: read("upgrade")?.parse().ok()?,
             })
         };
         status().ok_or_else(|| ProtocolError(format!("malformed status of a shim: {line:?}")))

@@ -118,24 +118,22 @@ pub fn decode_states(text: &str, launcher: Option<u32>) -> Vec<Process> {
         return Vec::new();
     }
     let process = |line: &str| {
-        let fields: Vec<&str> = line.split(' ').collect();
-        let [name, runs, is_stopped, suspension, has_lapsed, restarts, ..] = fields[..] else { return None };
-        // A launcher of an earlier release reports fewer fields.
-        let optional = |place: usize| fields.get(place).copied().unwrap_or_default();
+        let mut fields = line.split(' ');
+        let mut next = || fields.next();
         Some(Process {
-            name: name.to_owned(),
-            runs: runs.parse().ok()?,
-            is_stopped: is_stopped.parse().ok()?,
-            suspension: ProcessFault::from_word(suspension),
-            has_lapsed: has_lapsed.parse().ok()?,
-            restarts: restarts.parse().ok()?,
-            pid: optional(6).parse::<u32>().ok().filter(|pid| *pid > 0),
-            is_starting: optional(7) == "true",
-            resident_bytes: optional(8).parse().unwrap_or_default(),
+            name: next()?.to_owned(),
+            runs: next()?.parse().ok()?,
+            is_stopped: next()?.parse().ok()?,
+            suspension: ProcessFault::from_word(next()?),
+            has_lapsed: next()?.parse().ok()?,
+            restarts: next()?.parse().ok()?,
+            pid: next()?.parse::<u32>().ok().filter(|pid| *pid > 0),
+            is_starting: next()?.parse().ok()?,
+            resident_bytes: next()?.parse().ok()?,
             started: Started {
-                upgrade: optional(9).parse().unwrap_or_default(),
-                program: unescape(optional(10)),
-                options: unescape(optional(11)),
+                upgrade: next()?.parse().ok()?,
+                program: unescape(next()?),
+                options: unescape(next()?),
             },
         })
     };
@@ -209,11 +207,5 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         write_states(folder.path(), &all).unwrap();
         assert_eq!(decode_states(&read_states(folder.path()).unwrap(), Some(std::process::id())), all);
-    }
-
-    #[test]
-    fn the_states_of_an_earlier_release_are_read() {
-        let app = Process { name: "app".to_owned(), runs: true, restarts: 2, ..Process::default() };
-        assert_eq!(decode_states("7\napp true false none false 2\n", Some(7)), [app]);
     }
 }

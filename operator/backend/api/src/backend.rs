@@ -135,8 +135,7 @@ pub type SettingsSeen = BTreeMap<String, SettingSeen>;
 /// The settings that a node reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SettingSeen {
-    /// The node's answer, without the remaining time of its lease. For nodes of older releases, which report
-    /// only a clock offset, the setting is derived from that offset.
+    /// The node's answer, without the remaining time of its lease.
     pub node: NodeReport,
     /// Whether the node lost the setting that was sent to it, because the lease was not renewed or another
     /// program changed it. The setting is not sent again until the desired setting changes. The loss is
@@ -146,9 +145,7 @@ pub struct SettingSeen {
 
 impl SettingSeen {
     pub fn new(node: NodeReport, strayed: bool) -> Self {
-        let offset_ms = node.offset_ms;
-        let setting = node.setting.unwrap_or(Setting { offset_ms, ..Setting::default() });
-        let setting = Some(Setting { lease_ms: 0, ..setting });
+        let setting = Some(Setting { lease_ms: 0, ..node.setting.unwrap_or_default() });
         Self { node: NodeReport { lease_left_ms: 0, setting, ..node }, strayed }
     }
 

@@ -45,6 +45,18 @@ pub fn pods(ready: &Ready) -> Option<NotRunning> {
     (!pods.is_empty()).then(|| NotRunning::invalid(vec![why()]))
 }
 
+/// Refuses a run, also that of a manual fault, whose faults another release would have to apply and prove.
+pub fn agents(ready: &Ready) -> Option<NotRunning> {
+    if ready.status.started_at.is_some() {
+        return None;
+    }
+    match ready.backend.agents() {
+        Ok(agents) => outdated::agents(&agents)
+            .map(|why| NotRunning::invalid(vec![format!("testnet {}: {why}", ready.testnet.1)])),
+        Err(error) => Some(NotRunning::waits(format!("waits for the link agents: {error}"))),
+    }
+}
+
 /// Holds a run back until the Secrets that it refers to can be read.
 pub async fn secrets(ready: &Ready) -> Option<NotRunning> {
     if ready.status.started_at.is_some() {

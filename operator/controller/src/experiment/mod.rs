@@ -107,6 +107,7 @@ async fn reconcile(object: Arc<Guarded<Experiment>>, shared: Arc<Shared>) -> Res
             ready.testnet.1
         )),
         Ok(ready) if let Some(refused) = admission::pods(&ready) => refused,
+        Ok(ready) if let Some(refused) = admission::agents(&ready) => refused,
         Ok(ready) if let Some(waits) = admission::secrets(&ready).await => waits,
         Ok(ready) => {
             drive::start(context, ready);

@@ -13,7 +13,7 @@ use crate::{NO_FIRST_BLOCK, NODES_NOT_LISTENING, by_hand::LOAD_MADE_WAY, context
 
 const LINKS_SUPPORTED: &str = "LinksSupported";
 /// The reasons of `LinksSupported` that are based on reports from link agents.
-const BY_AGENTS: [&str; 3] = ["AgentUnable", "ShapingUnsupported", "LinkAgents"];
+const BY_AGENTS: [&str; 4] = ["AgentOutdated", "AgentUnable", "ShapingUnsupported", "LinkAgents"];
 /// The reasons for not being ready that the cluster may resolve by itself, for example by adding a machine or
 /// provisioning a volume. All other reasons need a user's intervention.
 pub const TRANSIENT_REASONS: [&str; 8] = [
@@ -128,6 +128,9 @@ pub fn links_supported(facts: &Facts, agents: &[AgentStatus], last: &[Condition]
     }
     if let Some(why) = &facts.links {
         return says(no, "PodSecurity", why.clone());
+    }
+    if let Some(why) = super::outdated::agents(agents) {
+        return says(no, "AgentOutdated", why);
     }
     if let Some(why) = unable(agents) {
         return says(no, "AgentUnable", why);
@@ -312,6 +315,7 @@ mod tests {
             node: "a-0".to_owned(),
             connected,
             current: true,
+            is_outdated: false,
             unable: None,
             cannot_shape: None,
         };
@@ -328,6 +332,12 @@ mod tests {
             (known(), vec![agent(true), agent(true)], True, "LinkAgents"),
             (known(), vec![agent(false), cuts_only()], False, "ShapingUnsupported"),
             (known(), vec![cuts_only(), unable()], False, "AgentUnable"),
+            (
+                known(),
+                vec![unable(), AgentStatus { is_outdated: true, ..agent(true) }],
+                False,
+                "AgentOutdated",
+            ),
         ] {
             let says = links_supported(&facts, &agents, &[]);
             assert_eq!(summary(&says), (status, reason, Some(1)), "{agents:?}");

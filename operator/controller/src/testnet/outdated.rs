@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use netsplit_backend::first_few;
-use netsplit_backend_kubernetes::OutdatedPod;
+use netsplit_backend_kubernetes::{AgentStatus, OutdatedPod};
 use netsplit_spec::{Load, NodeGroup, PodFields, Testnet, Topology, crd::Condition};
 use serde_json::json;
 
@@ -62,6 +62,18 @@ pub fn report(pods: &[OutdatedPod], namespace: &str, generation: Option<i64>) ->
         first.name
     );
     condition(PODS_UP_TO_DATE, false, reason, message, generation)
+}
+
+/// Says what to update if a link agent has another version than this operator.
+pub fn agents(agents: &[AgentStatus]) -> Option<String> {
+    let nodes: Vec<&str> = agents.iter().filter(|it| it.is_outdated).map(|it| it.node.as_str()).collect();
+    (!nodes.is_empty()).then(|| {
+        format!(
+            "the link agents of {} are from another release of netsplit than the operator, so faults and experiments \
+             are refused. The condition {PODS_UP_TO_DATE} says how to replace their pods",
+            first_few(&nodes, NAMED)
+        )
+    })
 }
 
 #[cfg(test)]

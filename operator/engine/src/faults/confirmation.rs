@@ -47,8 +47,8 @@ impl Reports {
         };
         let time_ms = report.node.time_ms;
         self.count += u32::from(std::mem::replace(&mut self.last_time_ms, time_ms) != time_ms);
-        // A node is not polled after its setting is removed, and agents of earlier releases report no time.
-        if self.count >= REPORTS || report.setting() == Setting::default() || time_ms == 0 {
+        // A node is not polled after its setting is removed.
+        if self.count >= REPORTS || report.setting() == Setting::default() {
             Progress::Confirmed
         } else {
             Progress::Awaited
@@ -111,7 +111,8 @@ mod tests {
     use crate::faults::settings::tests::status;
 
     fn report(time_ms: u64, offset_ms: i64, strayed: bool) -> SettingSeen {
-        SettingSeen::new(NodeReport { offset_ms, time_ms, ..NodeReport::default() }, strayed)
+        let setting = Some(Setting { offset_ms, ..Setting::default() });
+        SettingSeen::new(NodeReport { offset_ms, time_ms, setting, ..NodeReport::default() }, strayed)
     }
 
     #[test]
@@ -130,8 +131,9 @@ mod tests {
         assert_eq!(Reports::default().see(Some(&status()), Some(&reset)), Progress::Lost(&reset));
         let paused = NodeStatus { suspension: Some(ProcessFault::Paused), ..status() };
         assert_eq!(Reports::default().see(Some(&paused), None), Progress::Confirmed);
-        for last in [report(100, 0, false), report(0, 2_000, false)] {
-            assert_eq!(Reports::default().see(Some(&status()), Some(&last)), Progress::Confirmed);
-        }
+        assert_eq!(
+            Reports::default().see(Some(&status()), Some(&report(100, 0, false))),
+            Progress::Confirmed
+        );
     }
 }

@@ -42,7 +42,7 @@ impl Process {
     }
 
     fn clock(&self) -> Response<wire::Clock> {
-        Response::new(wire::Clock { offset_ms: *self.offset_ms.lock().unwrap(), ..wire::Clock::default() })
+        Response::new(seen(*self.offset_ms.lock().unwrap(), false).node)
     }
 }
 
@@ -113,7 +113,10 @@ fn clock(offset_ms: i64) -> Setting {
 }
 
 fn seen(offset_ms: i64, strayed: bool) -> SettingSeen {
-    SettingSeen::new(wire::Clock { offset_ms, ..wire::Clock::default() }, strayed)
+    SettingSeen::new(
+        wire::Clock { offset_ms, setting: Some(clock(offset_ms)), ..wire::Clock::default() },
+        strayed,
+    )
 }
 
 fn shows(node: &NodeSetting, offset_ms: i64) -> bool {
@@ -212,7 +215,6 @@ async fn a_setting_that_is_lost_just_before_it_is_replaced_is_reported() {
     }
 }
 
-/// Nodes of earlier releases let their lease expire while they are paused.
 #[tokio::test]
 async fn a_node_that_resumes_without_its_setting_is_reported_and_one_that_has_it_is_renewed() {
     const SHORT_LEASE: Duration = Duration::from_secs(2);

@@ -29,8 +29,7 @@ use tokio::{
 
 use super::PodAgentError;
 
-/// The whole request with which a leader announces itself. The leader does not wait for the response. Agents
-/// of earlier releases accept only these exact bytes.
+/// The whole request with which a leader announces itself. The leader does not wait for the response.
 pub(in super::super) const LEADER_REQUEST: &[u8] = b"POST /leader HTTP/1.0\r\n\r\n";
 /// The longest delay of a negative answer. It is shorter than the kubelet's timeout.
 const READINESS_TIMEOUT: Duration = Duration::from_secs(8);

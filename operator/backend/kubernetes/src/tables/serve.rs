@@ -139,11 +139,6 @@ fn bearer(metadata: &MetadataMap) -> Result<String, Status> {
 fn newcomer(identity: &PodIdentity, first: &AgentReport) -> Result<Newcomer, Status> {
     let Hello { protocol, pod, uid, addresses, boot, unable, cannot_shape } =
         first.hello.clone().ok_or_else(|| Status::invalid_argument("the first report has no hello"))?;
-    if protocol != PROTOCOL {
-        return Err(Status::failed_precondition(format!(
-            "the agent has protocol {protocol}, this operator {PROTOCOL}: use the same version of netsplit for both"
-        )));
-    }
     if pod != identity.pod || uid != identity.uid {
         return Err(Status::permission_denied(format!(
             "the token belongs to pod {} ({}), not to {pod} ({uid})",
@@ -158,9 +153,27 @@ fn newcomer(identity: &PodIdentity, first: &AgentReport) -> Result<Newcomer, Sta
         pod,
         uid,
         boot,
+        is_outdated: protocol != PROTOCOL,
         address,
         unable: Some(unable).filter(|why| !why.is_empty()),
         cannot_shape: Some(cannot_shape).filter(|why| !why.is_empty()),
         applied: first.applied.as_ref().map(read_version),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_agent_of_another_version_joins_as_outdated() {
+        let identity = PodIdentity { namespace: "n".to_owned(), pod: "t-a".to_owned(), uid: "u".to_owned() };
+        for (protocol, is_outdated) in [(PROTOCOL - 1, true), (PROTOCOL, false), (PROTOCOL + 1, true)] {
+            let (pod, uid) = (identity.pod.clone(), identity.uid.clone());
+            let hello =
+                Hello { protocol, pod, uid, addresses: vec!["192.0.2.1".to_owned()], ..Hello::default() };
+            let first = AgentReport { hello: Some(hello), ..AgentReport::default() };
+            assert_eq!(newcomer(&identity, &first).unwrap().is_outdated, is_outdated);
+        }
+    }
 }

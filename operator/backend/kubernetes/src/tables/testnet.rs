@@ -71,6 +71,8 @@ pub struct AgentStatus {
     pub connected: bool,
     /// Whether the agent's newest table is in force.
     pub current: bool,
+    /// Whether the agent has another version of the protocol than this operator.
+    pub is_outdated: bool,
     /// The reason why the agent cannot cut links, if it cannot.
     pub unable: Option<String>,
     /// The reason why the agent cannot shape links, if it cannot.
@@ -84,6 +86,7 @@ pub(super) struct Newcomer {
     pub(super) uid: String,
     /// A random number that the agent chooses when it starts, so that a restart can be detected.
     pub(super) boot: u32,
+    pub(super) is_outdated: bool,
     pub(super) address: IpAddr,
     /// The reason why the agent cannot cut links, if it cannot.
     pub(super) unable: Option<String>,
@@ -107,6 +110,7 @@ pub(super) enum JoinError {
 struct Agent {
     uid: String,
     boot: u32,
+    is_outdated: bool,
     address: IpAddr,
     unable: Option<String>,
     cannot_shape: Option<String>,
@@ -330,6 +334,7 @@ impl TestnetState {
         known.agent = Some(Agent {
             uid: newcomer.uid,
             boot: newcomer.boot,
+            is_outdated: newcomer.is_outdated,
             address: newcomer.address,
             unable: newcomer.unable,
             cannot_shape: newcomer.cannot_shape,
@@ -385,7 +390,9 @@ impl TestnetState {
         let agent = self.nodes.get_mut(node).and_then(|node| node.agent.as_mut());
         let Some(agent) = agent.filter(|agent| agent.stream == Some(stream)) else { return };
         agent.refused = message.refused.as_ref().map(|refusal| refusal.reason.clone());
-        agent.scripts.record(message.scripts.as_ref());
+        if let Some(scripts) = &message.scripts {
+            agent.scripts.record(scripts);
+        }
         let shim = message.node;
         agent.processes.clone_from(&message.processes);
         if agent.exits != message.exits {
@@ -434,6 +441,7 @@ impl TestnetState {
                 .agent
                 .as_ref()
                 .is_some_and(|agent| agent.sent.is_some() && agent.applied >= agent.sent),
+            is_outdated: node.agent.as_ref().is_some_and(|agent| agent.is_outdated),
             unable: node.agent.as_ref().and_then(|agent| agent.unable.clone()),
             cannot_shape: node.agent.as_ref().and_then(|agent| agent.cannot_shape.clone()),
         };

@@ -11,8 +11,10 @@ use netsplit_links::pod::{
 };
 use netsplit_proto::agent as wire;
 
-/// The protocol version, which must be the same at both ends.
-pub(crate) const PROTOCOL: u32 = 2;
+/// The version of everything that the operator exchanges with a pod's agent, shim and launcher. Raise it with each
+/// change that a fault or its proof depends on. An agent of another version still gets its tables, so that its node
+/// runs, but no experiment begins on its testnet.
+pub(crate) const PROTOCOL: u32 = 3;
 
 /// The error for a message that no version of this program sends.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]

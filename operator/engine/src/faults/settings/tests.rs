@@ -40,7 +40,8 @@ fn reading(offset_ms: i64) -> SettingsSeen {
 }
 
 fn report(offset_ms: i64, strayed: bool) -> SettingSeen {
-    SettingSeen::new(NodeReport { offset_ms, ..Default::default() }, strayed)
+    let setting = Some(Setting { offset_ms, ..Setting::default() });
+    SettingSeen::new(NodeReport { offset_ms, setting, ..Default::default() }, strayed)
 }
 
 fn judge(read: &SettingsSeen, status: &NodeStatus, view: &NodeView) -> Result<String, String> {

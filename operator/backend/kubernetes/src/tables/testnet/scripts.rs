@@ -8,7 +8,7 @@ use std::{
     time::Instant,
 };
 
-use netsplit_proto::agent::{Script, ScriptReport, ScriptReports, script_report::End};
+use netsplit_proto::agent::{Script, ScriptReport, ScriptReports};
 use tokio::sync::watch;
 
 use super::TestnetState;
@@ -26,13 +26,10 @@ impl Scripts {
         self.0.iter().map(|(id, (script, _))| (*id, script.clone())).collect()
     }
 
-    pub(super) fn record(&self, reports: Option<&ScriptReports>) {
-        const TOO_OLD: &str = "the pod's agent is too old to run scripts: create the testnet again";
+    pub(super) fn record(&self, reports: &ScriptReports) {
         for (id, (_, sender)) in &self.0 {
-            match reports.map(|reports| reports.by_id.get(id)) {
-                Some(Some(report)) => sender.send_modify(|known| known.clone_from(report)),
-                Some(None) => {}
-                None => sender.send_modify(|known| known.end = Some(End::NotRun(TOO_OLD.to_owned()))),
+            if let Some(report) = reports.by_id.get(id) {
+                sender.send_modify(|known| known.clone_from(report));
             }
         }
     }
@@ -66,7 +63,7 @@ impl TestnetState {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_proto::agent::AgentReport;
+    use netsplit_proto::agent::{AgentReport, script_report::End};
 
     use super::{
         super::tests::{Tables, newcomer, three},
@@ -95,20 +92,15 @@ mod tests {
     }
 
     #[test]
-    fn an_older_agent_is_recognized() {
+    fn a_script_gets_its_report_until_it_is_removed() {
         let now = Instant::now();
         let (mut state, tables) = three(now);
         state.set_cuts(Vec::new(), now).unwrap();
         let (id, reports) = state.start_script("a", Script::default(), now).unwrap();
-        state.report(
-            "a",
-            1,
-            AgentReport { scripts: Some(ScriptReports::default()), ..AgentReport::default() },
-            now,
-        );
-        assert_eq!(reports.borrow().end, None);
-        state.report("a", 1, AgentReport::default(), now);
-        assert!(matches!(&reports.borrow().end, Some(End::NotRun(why)) if why.contains("too old")));
+        let ended = ScriptReport { end: Some(End::ExitCode(3)), ..ScriptReport::default() };
+        let scripts = Some(ScriptReports { by_id: [(id, ended.clone())].into() });
+        state.report("a", 1, AgentReport { scripts, ..AgentReport::default() }, now);
+        assert_eq!(*reports.borrow(), ended);
         state.remove_script("a", id, now);
         assert_eq!(listed(&tables[0]), 0);
     }

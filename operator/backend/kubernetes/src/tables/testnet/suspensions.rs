@@ -204,7 +204,6 @@ impl TestnetState {
             let Some(agent) = known.agent.as_ref().filter(|agent| agent.stream.is_some()) else {
                 return cannot("its link agent is not connected");
             };
-            // An agent of an earlier release would refuse every table with such a suspension.
             if matches!(fault, ProcessFault::MayExit | ProcessFault::PoweredOff { .. })
                 && agent.interposed.is_none()
             {
@@ -214,11 +213,7 @@ impl TestnetState {
             }
             // An upgrade keeps a node down that may already have exited at its halt.
             match &agent.shim {
-                None => {
-                    return cannot(
-                        "it has no shim: it has not started yet, or an earlier version of netsplit created its pod",
-                    );
-                }
+                None => return cannot("it has no shim yet, since its container has not started"),
                 Some(report)
                     if *fault != ProcessFault::Ended
                         && report.suspension(now).is_none()

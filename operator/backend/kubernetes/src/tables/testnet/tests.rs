@@ -31,6 +31,7 @@ pub(super) fn newcomer(node: &str, uid: &str, host: u8) -> Newcomer {
         pod: format!("t-{node}"),
         uid: uid.to_owned(),
         boot: 1,
+        is_outdated: false,
         address: at(host),
         unable: None,
         cannot_shape: None,

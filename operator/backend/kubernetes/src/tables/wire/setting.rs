@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use netsplit_backend::{NodeReport, Setting, SettingSeen};
+use netsplit_backend::{Setting, SettingSeen};
 use netsplit_proto::agent as wire;
 
 pub(crate) fn setting(setting: Setting, lease: Duration) -> Setting {
@@ -15,17 +15,17 @@ pub(crate) fn read_setting(message: &Setting) -> (Setting, Duration) {
 
 pub(crate) fn seen(seen: SettingSeen) -> wire::SettingReport {
     let SettingSeen { node, strayed } = seen;
-    wire::SettingReport { offset_ms: node.offset_ms, strayed, node: Some(node) }
+    wire::SettingReport { strayed, node: Some(node) }
 }
 
-/// Parses a report of a setting. Agents of earlier releases report only the offset of the clock.
 pub(crate) fn read_seen(message: &wire::SettingReport) -> SettingSeen {
-    let wire::SettingReport { offset_ms, strayed, node } = *message;
-    SettingSeen::new(node.unwrap_or(NodeReport { offset_ms, ..Default::default() }), strayed)
+    SettingSeen::new(message.node.unwrap_or_default(), message.strayed)
 }
 
 #[cfg(test)]
 mod tests {
+    use netsplit_backend::NodeReport;
+
     use super::*;
 
     #[test]
@@ -38,8 +38,6 @@ mod tests {
                 let node = NodeReport { offset_ms, setting: Some(clock), ..Default::default() };
                 let reported = SettingSeen { node, strayed };
                 assert_eq!(read_seen(&seen(reported)), reported);
-                let earlier = wire::SettingReport { offset_ms, strayed, node: None };
-                assert_eq!(read_seen(&earlier), reported);
             }
         }
     }

@@ -19,7 +19,7 @@ fn wanted(offsets: &[(&str, i64)]) -> Wanted {
 }
 
 fn shows(offset_ms: i64) -> SettingSeen {
-    SettingSeen::new(NodeReport { offset_ms, ..Default::default() }, false)
+    SettingSeen::new(NodeReport { offset_ms, setting: Some(clock(offset_ms)), ..Default::default() }, false)
 }
 
 /// Simulates a report of the node's setting by the agent with this stream.
