@@ -32,11 +32,8 @@ pub async fn get_or_make(
     loop {
         let found = secrets.get_opt(NAME).await.with_context(|| format!("cannot read the Secret {NAME}"))?;
         let known = found.as_ref().and_then(|found| read(found, dns));
-        // A Secret from an earlier release has no owner. It is rewritten with one, so that it is deleted when
-        // the operator is uninstalled.
-        let is_owned = |found: &Secret| owner.is_none() || found.metadata.owner_references.is_some();
         let token = found.as_ref().and_then(read_token);
-        if let (Some(tls), Some(token), true) = (&known, &token, found.as_ref().is_some_and(is_owned)) {
+        if let (Some(tls), Some(token)) = (&known, &token) {
             return Ok((tls.clone(), token.clone()));
         }
         if found.as_ref().is_some_and(|found| !is_ours(found)) {

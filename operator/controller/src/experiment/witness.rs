@@ -43,7 +43,6 @@ impl Witness {
     /// Creates a witness. `state` is the state from the object's status, if another operator began the run.
     pub fn new(backend: Arc<KubernetesBackend>, nodes: Vec<String>, state: Option<&str>) -> Self {
         let changes = backend.changes();
-        // A state from an earlier release contains no pods. The current pods are recorded in that case.
         let began = state.and_then(|state| serde_json::from_str(state).ok()).unwrap_or_default();
         let mut this =
             Self { backend, nodes, changes, began, replaced: None, started_ms: None, out_of_memory: None };

@@ -3,7 +3,7 @@
 //!
 //! Testnets do not depend on this controller, so they also work if the operator may not watch Chains.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use kube::{
     Api, Client, ResourceExt as _,
@@ -19,8 +19,6 @@ use crate::{
     slim::shorten,
 };
 
-/// The interval between writes while an older custom resource definition has no status.
-const WRITE_AGAIN: Duration = Duration::from_mins(1);
 /// The maximum length of a message in the status, in bytes.
 const MAX_MESSAGE: usize = 2_000;
 
@@ -47,11 +45,10 @@ async fn publish(client: &Client, chain: &Chain) -> kube::Result<Action> {
         return Ok(Action::await_change());
     }
     let api = Api::<Chain>::namespaced(client.clone(), &chain.namespace().unwrap_or_default());
-    Ok(match write_status(&api, &chain.name_any(), &chain.uid().unwrap_or_default(), &status).await? {
-        Written::Yes => Action::await_change(),
-        // A definition without a status gives the same answer as a deleted object, which is not requeued.
-        Written::Gone | Written::Changed => Action::requeue(WRITE_AGAIN),
-    })
+    match write_status(&api, &chain.name_any(), &chain.uid().unwrap_or_default(), &status).await? {
+        // If the object has changed in the meantime, the watch reports that.
+        Written::Yes | Written::Gone | Written::Changed => Ok(Action::await_change()),
+    }
 }
 
 fn status_of(chain: &Chain) -> ChainStatus {
@@ -80,10 +77,6 @@ fn status_of(chain: &Chain) -> ChainStatus {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use std::convert::Infallible;
-
-    use http::{Request, Response};
-    use kube::client::Body;
     use netsplit_spec::bundled;
 
     use super::*;
@@ -102,18 +95,5 @@ pub(super) mod tests {
         let fixed = status_of(&Chain { status: Some(invalid), ..with_api_port(80) });
         assert_eq!((fixed.valid, fixed.problem), (Some(true), None));
         assert!(fixed.conditions.iter().all(|one| one.status == (one.type_ == "Ready").into()));
-    }
-
-    #[tokio::test]
-    async fn an_older_definition_is_no_error_and_a_current_status_is_not_written() {
-        let not_found = |_: Request<Body>| async {
-            let body = br#"{"kind":"Status","status":"Failure","code":404}"#.to_vec();
-            Ok::<_, Infallible>(Response::builder().status(404).body(Body::from(body)).unwrap())
-        };
-        let client = Client::new(tower::service_fn(not_found), "default");
-        let mut chain = with_api_port(80);
-        assert_eq!(publish(&client, &chain).await.unwrap(), Action::requeue(WRITE_AGAIN));
-        chain.status = Some(status_of(&chain));
-        assert_eq!(publish(&client, &chain).await.unwrap(), Action::await_change());
     }
 }

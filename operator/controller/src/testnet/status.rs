@@ -51,9 +51,6 @@ const HEIGHTS_EVERY: Duration = Duration::from_secs(20);
 const LINKS_EVERY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
 /// The pause after a failed write.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The interval between writes while the stored status has no accepted spec. Older custom resource
-/// definitions drop that field, so it is rewritten until they have been upgraded.
-const ACCEPTED_EVERY: Duration = Duration::from_secs(1);
 
 /// The object whose status is written.
 pub struct Subject {
@@ -131,13 +128,7 @@ pub async fn publish(
             links: if figures_alone { last.links.clone() } else { status.links.clone() },
             ..status.clone()
         };
-        let wait = if status.accepted.is_some() && known.stored.accepted.is_none() {
-            ACCEPTED_EVERY
-        } else if status.links == last.links {
-            HEIGHTS_EVERY
-        } else {
-            LINKS_EVERY.1
-        };
+        let wait = if status.links == last.links { HEIGHTS_EVERY } else { LINKS_EVERY.1 };
         // Each stored status is compared only once, because the watch reports this task's own writes with a
         // delay.
         let is_overwritten =
