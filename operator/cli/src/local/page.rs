@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use netsplit_host::paths::TestnetDir;
 use netsplit_proto::control::GetPageRequest;
 
@@ -19,16 +19,7 @@ const PACKAGE_HOME: &str = "/usr/share/grafana";
 const PACKAGE_PLUGINS: &str = "/var/lib/grafana/plugins-bundled";
 
 pub async fn find(dir: &TestnetDir, mut client: Client) -> Result<Page> {
-    let served = match client.get_page(GetPageRequest {}).await {
-        Ok(answer) => answer.into_inner(),
-        Err(status) if status.code() == tonic::Code::Unimplemented => {
-            bail!(
-                "an older netsplit runs this testnet: `netsplit stop {0}`, then `netsplit start {0}`",
-                dir.name
-            )
-        }
-        Err(status) => return Err(problem::from_status(status)),
-    };
+    let served = client.get_page(GetPageRequest {}).await.map_err(problem::from_status)?.into_inner();
     let connect = super::client::loopback(format!("127.0.0.1:{}", served.port));
     let url = |port| format!("http://127.0.0.1:{port}/");
     let is_observed = served.prometheus_port != 0;

@@ -15,7 +15,7 @@ pub struct FilesArgs {
     /// The nodes to use, as a comma-separated list of node names, group names, `role:ROLE` or
     /// `region:REGION`. By default, `add` uses the first honest node that responds, `get` uses all honest
     /// nodes, and the other commands use all nodes that respond
-    #[arg(long, alias = "node", global = true)]
+    #[arg(long, global = true)]
     pub nodes: Option<String>,
     /// The name of the testnet, which you can omit if only one is running
     #[arg(short = 't', long, global = true, value_name = "NAME")]

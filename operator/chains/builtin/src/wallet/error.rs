@@ -37,9 +37,6 @@ impl Error {
         match status.code() {
             Code::NotFound => Self::NotFound(why),
             Code::InvalidArgument | Code::FailedPrecondition | Code::ResourceExhausted => Self::Refused(why),
-            Code::Unimplemented => {
-                Self::Refused(format!("{node} runs an older program: stop the testnet, and start it again"))
-            }
             _ => Self::Unreachable { node: node.to_owned(), why: crate::client::reason(status) },
         }
     }
