@@ -1,5 +1,3 @@
-{{/* `helm upgrade --reuse-values` keeps the values of the first chart, so newer ones can be missing. */}}
-
 {{- define "netsplit.fullname" -}}
 {{- if .Values.fullnameOverride -}}
 {{- .Values.fullnameOverride | trunc 40 | trimSuffix "-" -}}
@@ -18,11 +16,7 @@
 {{- end -}}
 
 {{- define "netsplit.serviceAccount" -}}
-{{- if eq (toString .Values.serviceAccount.create) "false" -}}
-{{- default "default" .Values.serviceAccount.name -}}
-{{- else -}}
-{{- default (include "netsplit.fullname" .) .Values.serviceAccount.name -}}
-{{- end -}}
+{{- .Values.serviceAccount.name | default (.Values.serviceAccount.create | ternary (include "netsplit.fullname" .) "default") -}}
 {{- end -}}
 
 {{/* Names of cluster-wide objects contain the namespace, so that two releases do not share them. */}}
@@ -51,21 +45,12 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | quote }}
   namespace: {{ .Release.Namespace | quote }}
 {{- end -}}
 
-{{- define "netsplit.podSecurityContext" -}}
-{{- toYaml (.Values.podSecurityContext | default (dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault"))) -}}
-{{- end -}}
-
-{{- define "netsplit.securityContext" -}}
-{{- $drop := dict "drop" (list "ALL") -}}
-{{- toYaml (.Values.securityContext | default (dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" $drop)) -}}
-{{- end -}}
-
 {{- define "netsplit.image" -}}
 {{- include "netsplit.reference" (list . (.Values.image.repository | default "netsplit") .Values.image.tag .Values.image.digest) -}}
 {{- end -}}
 
 {{- define "netsplit.nodeImage" -}}
-{{- $image := .Values.nodeImage | default dict -}}
+{{- $image := .Values.nodeImage -}}
 {{- $repository := $image.repository | default (printf "%s-node" (.Values.image.repository | default "netsplit")) -}}
 {{- include "netsplit.reference" (list . $repository ($image.tag | default .Values.image.tag) $image.digest) -}}
 {{- end -}}

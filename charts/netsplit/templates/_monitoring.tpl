@@ -10,12 +10,12 @@
 {{- end -}}
 
 {{- define "netsplit.prometheusRule" -}}
-{{- include "netsplit.isOn" (list (.Values.prometheusRule).enabled (.Capabilities.APIVersions.Has "monitoring.coreos.com/v1/PrometheusRule")) -}}
+{{- include "netsplit.isOn" (list .Values.prometheusRule.enabled (.Capabilities.APIVersions.Has "monitoring.coreos.com/v1/PrometheusRule")) -}}
 {{- end -}}
 
 {{/* Beside a PodMonitor they would have everything scraped twice. */}}
 {{- define "netsplit.scrapeAnnotations" -}}
-{{- include "netsplit.isOn" (list (.Values.metrics).scrapeAnnotations (not (include "netsplit.podMonitor" .))) -}}
+{{- include "netsplit.isOn" (list .Values.metrics.scrapeAnnotations (not (include "netsplit.podMonitor" .))) -}}
 {{- end -}}
 
 {{/* Not empty if labels match a selector. Takes the selector and the labels. */}}
@@ -64,7 +64,7 @@ yes
 the installation, so by default only those look who make cluster-wide roles. */}}
 {{- define "netsplit.prometheus" -}}
 {{- $chosen := dict -}}{{- $best := 0 -}}
-{{- $byDefault := and (ne (toString .Values.rbac.create) "false") (not .Values.podMonitor.labels) -}}
+{{- $byDefault := and .Values.rbac.create (not .Values.podMonitor.labels) -}}
 {{- if and (include "netsplit.isOn" (list .Values.podMonitor.findPrometheus $byDefault)) (.Capabilities.APIVersions.Has "monitoring.coreos.com/v1/Prometheus") -}}
 {{- range (lookup "monitoring.coreos.com/v1" "Prometheus" "" "").items -}}
 {{- if include "netsplit.reads" (list $ . "podMonitor") -}}
@@ -81,7 +81,7 @@ the installation, so by default only those look who make cluster-wide roles. */}
 Argo CD, finds no Prometheus: the label of kube-prometheus-stack under its own name is the best guess then. */}}
 {{- define "netsplit.monitoringLabels" -}}
 {{- $root := first . -}}{{- $kind := last . -}}
-{{- $given := eq $kind "rule" | ternary ($root.Values.prometheusRule).labels dict | default $root.Values.podMonitor.labels | default dict -}}
+{{- $given := eq $kind "rule" | ternary $root.Values.prometheusRule.labels dict | default $root.Values.podMonitor.labels | default dict -}}
 {{- $asked := empty $given | ternary (dict "release" "kube-prometheus-stack") dict -}}
 {{- with include "netsplit.prometheus" $root | fromJson -}}
 {{- $asked = include "netsplit.askedLabels" (get .spec (print $kind "Selector") | default dict) | fromJson -}}
@@ -122,7 +122,7 @@ by the data source's: over less than two scrapes they would be empty. */}}
 {{- define "netsplit.dashboard" -}}
 {{- $root := first . -}}
 {{- $dashboard := $root.Files.Get (last .) | fromJson -}}
-{{- $interval := ($root.Values.dashboards).scrapeInterval | default (include "netsplit.podMonitor" $root | empty | ternary "" $root.Values.podMonitor.interval) -}}
+{{- $interval := $root.Values.dashboards.scrapeInterval | default (include "netsplit.podMonitor" $root | empty | ternary "" $root.Values.podMonitor.interval) -}}
 {{- range $panel := $dashboard.panels -}}
 {{- range prepend $panel.targets $panel -}}
 {{- if $interval -}}

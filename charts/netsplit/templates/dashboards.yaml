@@ -1,11 +1,11 @@
-{{- if include "netsplit.isOn" (list (.Values.dashboards).enabled true) -}}
+{{- if include "netsplit.isOn" (list .Values.dashboards.enabled true) -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ printf "%s-dashboards" (include "netsplit.fullname" .) | quote }}
-  namespace: {{ (.Values.dashboards).namespace | default .Release.Namespace | quote }}
-  labels: {{- merge (include "netsplit.labels" . | fromYaml) ((.Values.dashboards).labels | default dict) (dict "grafana_dashboard" "1") | toYaml | nindent 4 }}
-  {{- with (.Values.dashboards).annotations }}
+  namespace: {{ .Values.dashboards.namespace | default .Release.Namespace | quote }}
+  labels: {{- merge (include "netsplit.labels" . | fromYaml) (.Values.dashboards.labels | default dict) (dict "grafana_dashboard" "1") | toYaml | nindent 4 }}
+  {{- with .Values.dashboards.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 data:

@@ -13,7 +13,7 @@ spec:
     metadata:
       # podLabels cannot override the chart's own labels.
       labels: {{- merge (include "netsplit.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
-      {{- with .Values.podAnnotations | default .Values.operator.podAnnotations }}
+      {{- with .Values.podAnnotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
@@ -27,7 +27,7 @@ spec:
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . | quote }}
       {{- end }}
-      securityContext: {{- include "netsplit.podSecurityContext" . | nindent 8 }}
+      securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
       terminationGracePeriodSeconds: 10
       containers:
         - name: operator
@@ -55,7 +55,7 @@ spec:
             {{- if include "netsplit.scrapeAnnotations" . }}
             - --scrape-annotations
             {{- end }}
-            {{- if (.Values.metrics).allLinks }}
+            {{- if .Values.metrics.allLinks }}
             - --all-link-metrics
             {{- end }}
             {{- range .Values.extraArgs }}
@@ -89,7 +89,7 @@ spec:
             httpGet: {path: /ready, port: http}
             periodSeconds: 1
           resources: {{- mergeOverwrite dict (.Values.operator.resources | default dict) (.Values.resources | default dict) | toYaml | nindent 12 }}
-          securityContext: {{- include "netsplit.securityContext" . | nindent 12 }}
+          securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
           volumeMounts:
             - {name: tmp, mountPath: /tmp}
       volumes:
@@ -101,12 +101,12 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {{- include "netsplit.selector" . | nindent 14 }}
-      {{- with .Values.nodeSelector | default .Values.operator.nodeSelector }}
+      {{- with .Values.nodeSelector }}
       nodeSelector: {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.tolerations | default .Values.operator.tolerations }}
+      {{- with .Values.tolerations }}
       tolerations: {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.affinity | default .Values.operator.affinity }}
+      {{- with .Values.affinity }}
       affinity: {{- toYaml . | nindent 8 }}
       {{- end }}

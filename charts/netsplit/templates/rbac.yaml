@@ -1,4 +1,4 @@
-{{- if ne (toString .Values.rbac.create) "false" -}}
+{{- if .Values.rbac.create -}}
 # The leader's Lease, and the certificate of the table server.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

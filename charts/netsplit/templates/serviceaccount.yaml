@@ -1,4 +1,4 @@
-{{- if ne (toString .Values.serviceAccount.create) "false" -}}
+{{- if .Values.serviceAccount.create -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -39,32 +39,6 @@ metrics: {allLinks: true}
 dashboards: {scrapeInterval: 10s, labels: {team: chains}, annotations: {grafana_folder: netsplit}}
 ";
 
-/// The values that the chart's first release did not have, or had in another form.
-const LATER: [&str; 22] = [
-    "enabled",
-    "image.repository",
-    "image.digest",
-    "nodeImage",
-    "serviceAccount.create",
-    "rbac.create",
-    "podLabels",
-    "podAnnotations",
-    "priorityClassName",
-    "nodeSelector",
-    "tolerations",
-    "affinity",
-    "resources",
-    "podSecurityContext",
-    "securityContext",
-    "extraEnv",
-    "extraArgs",
-    "networkPolicy",
-    "podMonitor.findPrometheus",
-    "prometheusRule",
-    "metrics",
-    "dashboards",
-];
-
 pub fn path() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../charts/netsplit")
 }
@@ -179,21 +153,6 @@ fn panels_follow_the_time_between_scrapes_where_the_chart_knows_it() {
         let template = helm(cluster, &["template", "net", "--show-only=templates/dashboards.yaml"], values);
         assert_eq!(Vec::from_iter(intervals(&cluster.ok(template))), expected, "{values:?}");
     }
-}
-
-/// `helm upgrade --reuse-values` only has the values of the chart that was installed first.
-#[test]
-fn the_chart_works_with_the_values_of_its_first_release() {
-    let _alone = alone();
-    let cluster = Cluster::shared();
-    let missing = LATER.map(|value| format!("{value}=null"));
-    let missing: Vec<&str> = missing.iter().map(String::as_str).collect();
-    let template = |values: &[&str]| cluster.ok(helm(cluster, &["template", "net"], values));
-    assert_eq!(template(&missing), template(&[]));
-
-    // Earlier charts had these values under `operator`.
-    let moved = template(&["operator.nodeSelector.pool=tests", "operator.podAnnotations.team=chains"]);
-    assert_eq!(moved, template(&["nodeSelector.pool=tests", "podAnnotations.team=chains"]));
 }
 
 /// A namespace whose name YAML reads as a number unless it is quoted. It is deleted when this is dropped.
