@@ -68,7 +68,7 @@ pub fn text(path: &Path) -> Result<String> {
         let is_missing = error.kind() == std::io::ErrorKind::NotFound;
         if is_missing { format!("{error} ({})", crate::examples::advice(path)) } else { error.to_string() }
     });
-    let text = text.and_then(read_bounded);
+    let text = text.and_then(read_text);
     text.map_err(|why| Usage(format!("cannot read {}: {why}", path.display())).into())
 }
 
@@ -83,7 +83,7 @@ fn standard_input() -> Result<String> {
     if input.is_terminal() {
         eprintln!("reading standard input: paste the file, then press Ctrl-D on a line of its own");
     }
-    let text = read_bounded(input).map_err(|why| Usage(format!("cannot read standard input: {why}")))?;
+    let text = read_text(input).map_err(|why| Usage(format!("cannot read standard input: {why}")))?;
     if text.trim().is_empty() {
         let message = "standard input is empty: `-` reads a file from it, as in `cat FILE | netsplit run -`";
         return Err(Usage(message.to_owned()).into());
@@ -196,7 +196,7 @@ fn named_files(text: &str, path: &Path, set: &Overrides) -> Files {
         } else if bytes > MAX_NAMED_BYTES {
             Err(too_many_bytes())
         } else {
-            File::open(&path).map_err(|error| error.to_string()).and_then(read_whole)
+            File::open(&path).map_err(|error| error.to_string()).and_then(read_text)
         };
         bytes += text.as_ref().map_or(0, String::len);
         let text = if bytes > MAX_NAMED_BYTES { Err(too_many_bytes()) } else { text };
@@ -212,25 +212,10 @@ fn too_many_bytes() -> String {
     )
 }
 
-/// Reads a file that a document refers to.
-fn read_whole(from: impl Read) -> Result<String, String> {
-    let bytes = read_bytes(from)?;
-    if bytes.len() > MAX_BYTES {
-        return Err(format!("it is larger than {} MiB, which is the limit for one file", MAX_BYTES >> 20));
-    }
-    decode(&bytes).map(String::from).map_err(|error| error.to_string())
-}
-
 /// Reads one byte more than is accepted, so that a file that is too large is reported as such.
-fn read_bytes(from: impl Read) -> Result<Vec<u8>, String> {
+fn read_text(from: impl Read) -> Result<String, String> {
     let mut bytes = Vec::new();
     from.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
-    Ok(bytes)
-}
-
-/// Reads a file of documents. The parser refuses one that is too large.
-fn read_bounded(from: impl Read) -> Result<String, String> {
-    let bytes = read_bytes(from)?;
     decode(&bytes).map(String::from).map_err(|error| error.to_string())
 }
 
