@@ -130,7 +130,7 @@ fn text_that_expands_is_refused() {
     folder.refuses(&format!("a: &a {{? {long}: 1}}\nb: [{}]", "{<<: *a}, ".repeat(5_000)), "32 MiB of text");
     let nested = times(25, "", |n| format!("&n{n} [")) + &"*a, ".repeat(60) + &"]".repeat(25);
     folder.refuses(&format!("a: &a {long}\nb: {nested}\nc: 1"), "32 MiB of text");
-    folder.refuses(&format!("{{\"a\": [{}]}}", ",".repeat(1_000_000)), "this comma has no value");
+    folder.refuses(&format!("{{\"a\": [{}]}}", ",".repeat(1_000_000)), "not valid JSON");
     let group = format!("nodes: [{{name: {long}, role: validator, count: 1000}}]");
     folder.refuses(&testnets(1, &group), "has 500000 characters");
 }

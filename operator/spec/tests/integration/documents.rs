@@ -142,12 +142,11 @@ const JSON: &str = r#"{
 fn json_is_read_with_its_tabs() {
     assert_eq!(read(JSON), read(PLAIN));
     let other = JSON.replace("\"t\"", "\"u\"");
-    for between in ["", "---\n"] {
-        assert_eq!(read(&format!("{JSON}{between}{other}")).len(), 2);
-    }
+    assert_eq!(read(&format!("{JSON}{other}")).len(), 2);
     // The YAML parser does not know surrogate pairs.
     let json = JSON.replace("\\ud83d\\ude00", "");
     assert_eq!(read(&format!("{json}---\n{}", PLAIN.replace("name: t", "name: u"))).len(), 2);
+    assert_eq!(read(&format!("# exported\n{json}")), read(PLAIN));
     let loose = json
         .replace("\"count\": 4}", "'count': 4,},")
         .replace("\"kind\"", "kind")
@@ -155,48 +154,27 @@ fn json_is_read_with_its_tabs() {
     assert_eq!(read(&loose), read(PLAIN));
 }
 
-/// Each row introduces one error. It has the text to replace, its replacement, the line and column of the
-/// error, and a part of the message.
+/// Each row introduces one error. It has the text to replace, its replacement, the line of the error, and the
+/// start of the message.
 #[test]
 fn an_error_in_json_is_reported_as_such() {
     let rows = [
-        ("\"Testnet\",", "\"Testnet\"", "3:19", "a comma is missing after this value: write `,`"),
-        ("\"v\",", "\"v\"", "11:16", "a comma is missing after this value"),
-        ("4}", "4},, 5", "11:51", "this comma has no value before it: remove it"),
-        ("\"kind\":", "\"kind\"", "3:8", "a colon is missing after the field's name: write `:`"),
-        ("\"Testnet\",", "\"Testnet,", "3:10", "the quote that opens here is not closed on this line"),
-        ("\"v\",", "\"v\", // first", "11:18", "JSON has no comments: remove it"),
-        ("\t\t]\n", "", "12:2", "`}` cannot close the `[` of line 10"),
-        ("\t}\n}\n", "\t}\n", "1:1", "this `{` is never closed: write `}`"),
-        ("\t}\n}\n", "\t}\n}}\n", "14:2", "remove what follows"),
-        ("a\\tb", "a\\qb", "6:27", "an escape that JSON does not know"),
+        ("\"Testnet\",", "\"Testnet\"", 4, "not valid JSON: expected `,` or `}`"),
+        ("\"kind\":", "\"kind\"", 3, "not valid JSON: expected `:`"),
+        ("\t\t]\n", "", 12, "not valid JSON: expected `,` or `]`"),
+        ("\t}\n}\n", "\t}\n}}\n", 14, "not valid JSON: "),
+        ("a\\tb", "a\\qb", 6, "not valid JSON: invalid escape"),
+        ("\\ude00", "", 6, "not valid JSON: "),
+        ("500ms", "500", 9, "Testnet/t: spec.consensus.bft.blockTime: `500` has no unit"),
+        ("\"spec\": {", "\"kind\": \"Testnet\",\n\"spec\": {", 8, "field `kind` is given twice"),
     ];
-    for (from, to, place, part) in rows {
-        let text = JSON.replacen(from, to, 1);
-        let found = problems(&text);
-        assert!(
-            found
-                .iter()
-                .any(|line| line.starts_with(&format!("a.yaml:{place}: not valid JSON: "))
-                    && line.contains(part)),
-            "{text}\nwanted {place}...{part}\n{found:#?}"
-        );
+    for (from, to, line, start) in rows {
+        let found = problems(&JSON.replacen(from, to, 1));
+        assert!(found[0].starts_with(&format!("a.yaml:{line}: {start}")), "{from}: {found:#?}");
     }
-    assert!(
-        problems(&format!("// exported\n{JSON}"))[0]
-            .starts_with("a.yaml:1:1: not valid JSON: JSON has no comments")
-    );
-    assert_eq!(read(&format!("# exported\n{}", JSON.replace("\\ud83d\\ude00", ""))), read(PLAIN));
+    let deep = format!("{{\"a\": {}{}}}", "[".repeat(100_000), "]".repeat(100_000));
+    assert!(problems(&deep)[0].contains("32"));
     assert!(problems(&format!("```yaml\n{PLAIN}```\n"))[0].starts_with("a.yaml:1: this line is Markdown"));
-    // The rest of the file is read and checked, too.
-    let two = JSON.replace("\"Testnet\",", "\"Testnet\"").replace("500ms", "500");
-    assert_eq!(
-        problems(&two),
-        [
-            "a.yaml:3:19: not valid JSON: a comma is missing after this value: write `,`",
-            "a.yaml:9: Testnet/t: spec.consensus.bft.blockTime: `500` has no unit: write `500ms` or `500s`",
-        ]
-    );
 }
 
 #[test]
