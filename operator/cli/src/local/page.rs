@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::Result;
-use netsplit_host::paths::TestnetDir;
+use netsplit_host::{paths::TestnetDir, shell::quoted};
 use netsplit_proto::control::GetPageRequest;
 
 use super::client::Client;
@@ -59,10 +59,7 @@ fn grafana_command(home: &Path, package_plugins: &Path, settings: &Path) -> Stri
 }
 
 fn shell_word(path: &Path) -> String {
-    let text = path.display().to_string();
-    let is_plain =
-        text.chars().all(|character| character.is_ascii_alphanumeric() || "/._-".contains(character));
-    if is_plain { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
+    quoted(&path.to_string_lossy())
 }
 
 #[cfg(test)]
