@@ -120,8 +120,7 @@ fn script_error(field: &str, script: &Script, folder: Option<&Path>, place: Plac
             }
         }
     } else {
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        if std::env::split_paths(&path).any(|folder| is_program(&folder.join(&program))) {
+        if which::which(&program).is_ok() {
             return None;
         }
         format!(

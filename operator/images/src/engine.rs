@@ -1,6 +1,5 @@
 //! Asks the local Docker or podman for an image, through its own command.
 
-use std::env;
 use std::ffi::OsString;
 use std::io::Write;
 use std::path::PathBuf;
@@ -83,8 +82,7 @@ impl Engine {
     }
 
     fn is_installed(&self) -> bool {
-        let path = env::var_os("PATH").unwrap_or_default();
-        env::split_paths(&path).any(|folder| folder.join(&self.program).is_file())
+        which::which(&self.program).is_ok()
     }
 
     /// Copies an image into the cache. It is saved by its ID, because its tag may move in the meantime.

@@ -419,12 +419,19 @@ pub fn is_program(file: &Path) -> bool {
 }
 
 /// Searches for a program in `PATH` and then in the root directory. An image with a single program may keep
-/// it there, outside of `PATH`.
-pub(crate) fn find(program: &str) -> PathBuf {
+/// it there, outside of `PATH`. A name with a slash is a path.
+pub fn search(program: &Path) -> Option<PathBuf> {
+    if program.components().count() > 1 {
+        return is_program(program).then(|| program.to_owned());
+    }
     let search = std::env::var_os("PATH").unwrap_or_default();
     let folders = std::env::split_paths(&search).chain(["/".into()]);
-    let found = folders.map(|folder| folder.join(program)).find(|file| is_program(file));
-    found.filter(|_| !program.contains('/')).unwrap_or_else(|| program.into())
+    folders.map(|folder| folder.join(program)).find(|file| is_program(file))
+}
+
+/// Works like [`search`], but leaves it to the attempt to start a missing program to say what is wrong.
+pub(crate) fn find(program: &str) -> PathBuf {
+    search(Path::new(program)).unwrap_or_else(|| program.into())
 }
 
 pub(crate) fn not_started(program: &str, error: &io::Error) -> LaunchError {

@@ -12,7 +12,7 @@ use std::{
 };
 
 use netsplit_node_shim::{
-    launch::{Launch, is_program},
+    launch::{self, Launch},
     launch_error::LaunchError,
     processes, subreaper,
     upgrade::{self, Upgrade},
@@ -48,17 +48,9 @@ pub(super) struct Started {
     pub shutdown_limit: Duration,
 }
 
-/// Finds a program. A name with a slash is a path. Any other name is looked up in `PATH` and then in the
-/// image's root directory, where images with a single program keep it.
 fn find(name: &OsStr) -> Result<PathBuf, Failure> {
-    let search = env::var_os("PATH").unwrap_or_default();
-    let found = if Path::new(name).components().count() > 1 {
-        is_program(Path::new(name)).then(|| PathBuf::from(name))
-    } else {
-        let folders = env::split_paths(&search).chain([PathBuf::from("/")]);
-        folders.map(|folder| folder.join(name)).find(|path| is_program(path))
-    };
-    found.ok_or_else(|| {
+    launch::search(Path::new(name)).ok_or_else(|| {
+        let search = env::var_os("PATH").unwrap_or_default();
         let (name, search) = (name.display(), search.display());
         let why =
             format!("the image has no program {name}: put it at /{name} or into a folder of PATH ({search})");

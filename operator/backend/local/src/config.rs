@@ -53,8 +53,8 @@ impl LocalConfig {
 
     /// Finds a program without `/` in the program directories, then on the `PATH`.
     pub fn program(&self, name: &str) -> Option<PathBuf> {
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        let directories = self.program_dirs.iter().cloned().chain(std::env::split_paths(&path));
-        directories.map(|directory| directory.join(name)).find(|file| is_program(file))
+        let own =
+            self.program_dirs.iter().map(|directory| directory.join(name)).find(|file| is_program(file));
+        own.or_else(|| which::which(name).ok())
     }
 }
