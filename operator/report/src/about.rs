@@ -245,6 +245,10 @@ pub mod tests {
             crate::write(dir.path(), &sample::passed(), &about, &[]).unwrap();
             let mut repeated = read(&dir.path().join(about.repeat.rsplit(' ').next().unwrap()));
             repeated.retain(|document| !matches!(document, Document::Chain(_)));
+            // The report has a bundled Chain as a file, which does not say that it was bundled.
+            if let (Document::Testnet(read), Some(ran)) = (&mut repeated[0], &testnet) {
+                *read = read.clone().inheriting(ran);
+            }
             let expected: Vec<_> =
                 testnet.map(Document::Testnet).into_iter().chain([document.clone()]).collect();
             assert_eq!(repeated, expected, "{}", file.display());

@@ -36,8 +36,8 @@ pub static ALL: [Bundled; 9] = bundled!(
     "cometbft-testnet"
 );
 
-/// The [digests](Declaration::digest) that bundled chains had in earlier releases. When you change a bundled
-/// chain, add its old digest here, so that the files of existing testnets still fit them.
+/// The [digests](Declaration::digest) of the bundled chains that were stored without [`Declaration::bundled_as`]. This
+/// list is complete.
 const EARLIER_DIGESTS: &[(&str, &str)] = &[
     ("cosmos", "eb83c73b"),
     ("cosmos", "f4a5c2f3"),
@@ -87,6 +87,15 @@ const EARLIER_DIGESTS: &[(&str, &str)] = &[
     ("clique", "86de82b4"),
     ("clique", "f00143df"),
     ("clique", "4045b49f"),
+    ("cosmos", "fe94d953"),
+    ("ethereum-devnet", "5895546c"),
+    ("bitcoin", "9c93c93e"),
+    ("btcd", "d8a13c9a"),
+    ("btcd-simnet", "93d7df19"),
+    ("litecoin", "09bd256e"),
+    ("etcd", "5616840f"),
+    ("cometbft", "7dc4f478"),
+    ("cometbft-testnet", "9647defd"),
 ];
 
 pub fn find(name: &str) -> Option<&'static Bundled> {
@@ -108,7 +117,10 @@ pub fn removal(name: &str) -> Option<String> {
 impl Bundled {
     pub fn declaration(&self) -> Arc<Declaration> {
         let read = || match crate::parse(self.text, &format!("{}.yaml", self.name)).as_deref() {
-            Ok([Document::Chain(declaration)]) => Arc::clone(declaration),
+            Ok([Document::Chain(declaration)]) => Arc::new(Declaration {
+                bundled_as: Some(declaration.digest()),
+                ..Declaration::clone(declaration)
+            }),
             other => unreachable!("a test reads each bundled chain: {other:?}"),
         };
         Arc::clone(self.read.get_or_init(read))
@@ -141,13 +153,19 @@ impl Declaration {
 
     /// Returns whether this is an unchanged bundled chain, of this release or of an earlier one.
     pub(crate) fn is_bundled(&self) -> bool {
-        find(&self.name)
-            .is_some_and(|it| it.declaration().digest() == self.digest() || self.is_earlier_bundled())
+        let digest = LazyCell::new(|| self.digest());
+        self.bundled_as.as_ref().is_some_and(|bundled| *bundled == *digest)
+            || EARLIER_DIGESTS.iter().any(|(name, earlier)| *name == self.name && *earlier == *digest)
+            || self.is_current()
+    }
+
+    /// Returns whether this is the same as the chain of its name in this release.
+    fn is_current(&self) -> bool {
+        find(&self.name).is_some_and(|bundled| bundled.declaration().bundled_as == Some(self.digest()))
     }
 
     fn is_earlier_bundled(&self) -> bool {
-        let digest = LazyCell::new(|| self.digest());
-        EARLIER_DIGESTS.iter().any(|(name, earlier)| *name == self.name && *earlier == *digest)
+        !self.is_current() && self.is_bundled()
     }
 }
 
@@ -173,8 +191,8 @@ impl Testnet {
         let mut copies: Vec<_> = self.chain_copies().cloned().collect();
         for own in &mut copies {
             if let Some(kept) = existing.chain_copies().find(|kept| kept.name == own.name)
-                && kept.is_earlier_bundled()
-                && find(&own.name).is_some_and(|bundled| bundled.declaration().digest() == own.digest())
+                && own.is_current()
+                && kept.is_bundled()
                 && self.set_parameters(&kept.name).all(|name| kept.parameters.contains_key(name))
             {
                 *own = Arc::new(Declaration { folder: own.folder.clone(), ..Declaration::clone(kept) });

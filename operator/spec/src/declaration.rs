@@ -259,6 +259,11 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(skip)]
     pub folder: Option<PathBuf>,
+    /// The [digest](Self::digest) with which this Chain was bundled, by which a later release recognizes a
+    /// testnet's copy of it. Users cannot set this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(skip)]
+    pub bundled_as: Option<String>,
     /// The source of the document, which gives later problems their lines. It is ignored in comparisons.
     #[serde(skip)]
     #[field(skip)]
@@ -300,7 +305,8 @@ impl Declaration {
 
     /// Returns a short hash of all fields that affect nodes and verdicts.
     pub fn digest(&self) -> String {
-        let mut meaning = Self { about: None, install: None, note: None, folder: None, ..self.clone() };
+        let mut meaning =
+            Self { about: None, install: None, note: None, folder: None, bundled_as: None, ..self.clone() };
         meaning.hints.clear();
         for parameter in meaning.parameters.values_mut() {
             parameter.about = None;

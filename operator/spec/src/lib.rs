@@ -166,7 +166,8 @@ pub fn spec_of(document: &impl Serialize) -> serde_json::Result<serde_json::Valu
     let mut value = serde_json::to_value(document)?;
     if let Some(fields) = value.as_object_mut() {
         fields.retain(|field, _| {
-            !["name", "declaration", "groupDeclarations", "folder", "inImages"].contains(&field.as_str())
+            !["name", "declaration", "groupDeclarations", "folder", "inImages", "bundledAs"]
+                .contains(&field.as_str())
         });
     }
     Ok(value)

@@ -1,7 +1,7 @@
 //! Power loss, failing disks and shifted clocks, and the `interpose` that they need.
 
 use netsplit_spec::{
-    Document, Experiment, Files, Interpose, Renames, Testnet, parse_with, spec_of, validate,
+    Declaration, Document, Experiment, Files, Interpose, Renames, Testnet, parse_with, spec_of, validate,
 };
 use serde_json::json;
 
@@ -121,6 +121,28 @@ fn a_stored_bundled_chain_is_judged_by_the_current_rules() {
         testnet.declaration = Some(stored.into());
         assert_eq!(testnet.with_current_rules().declared().unwrap().max_lost_blocks, None, "a user's copy");
     }
+}
+
+#[test]
+fn a_stored_copy_says_itself_that_it_was_bundled() {
+    let (new, _) = read("chain: {name: etcd},", "").unwrap();
+    let current = netsplit_spec::bundled::find("etcd").unwrap().declaration();
+    let new = Testnet { declaration: Some(current.clone()), ..new };
+    let stored = |chain: &Declaration| {
+        let testnet = Testnet { declaration: Some(chain.clone().into()), ..new.clone() };
+        Testnet::from_stored(&serde_json::to_vec(&testnet).unwrap()).unwrap()
+    };
+    let mut earlier = Declaration { user: Some(7), grace_period: None, ..Declaration::clone(&current) };
+    let grace = |testnet: &Testnet| testnet.with_current_rules().declared().unwrap().grace_period;
+    let kept_user = |testnet: &Testnet| new.clone().inheriting(testnet).declared().unwrap().user;
+    assert_eq!(
+        (grace(&stored(&earlier)), kept_user(&stored(&earlier))),
+        (None, current.user),
+        "an edited copy"
+    );
+    earlier.bundled_as = Some(earlier.digest());
+    assert_eq!((grace(&stored(&earlier)), kept_user(&stored(&earlier))), (current.grace_period, Some(7)));
+    assert!(spec_of(&earlier).unwrap().get("bundledAs").is_none());
 }
 
 #[test]
