@@ -106,9 +106,15 @@ fn each_experiment_is_valid_follows_from_its_seed_and_all_kinds_come() {
             equal += u32::from(drawn == of_other_seed);
             kinds.extend(drawn.kinds);
         }
-        assert!(equal < 5 && kinds.iter().eq(own.kinds()), "{spec}: {equal}, {kinds:?}");
+        assert!(
+            equal < 5 && kinds.iter().eq(own.kinds().iter().filter(|kind| !kind.is_of_points())),
+            "{spec}: {equal}, {kinds:?}"
+        );
     }
-    assert_eq!(generator(BFT, 0).kinds(), [&Kind::ALL[..14], &[Kind::PowerOff]].concat());
+    assert_eq!(
+        generator(BFT, 0).kinds(),
+        [&Kind::ALL[..14], &[Kind::PowerOff, Kind::KillPoints, Kind::PowerOffPoints]].concat()
+    );
 }
 
 #[test]

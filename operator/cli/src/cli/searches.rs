@@ -26,8 +26,7 @@ pub struct ExploreArgs {
     /// Inject only these kinds of faults, separated by commas: `halves`, `minority`, `bridge`, `one-way`,
     /// `flap`, `loss`, `latency`, `kill`, `pause`, `restart`, `join`, `clock`, `slow-disk`, `full-disk`,
     /// `disk-errors`, `power-off`, `torn-writes`, `kill-process`, `pause-process`, `restart-process`, `upgrade`,
-    /// `kill-points` or `power-off-points`. Without one of the last two, the search varies nothing and leaves out the
-    /// Chain's checks [default: all kinds that the testnet supports, except `torn-writes`]
+    /// `kill-points` or `power-off-points` [default: all kinds that the testnet supports, except `torn-writes`]
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     pub kinds: Vec<Kind>,
     /// Keep the testnet as it is written. By default, the nodes get different values of the parameters in the Chain's

@@ -104,11 +104,7 @@ impl Limits {
             longest_latency: if depth == 0 { Duration::from_millis(400) } else { block_time / 4 },
         };
         // Many correct programs refuse to start after a torn write, until an operator has repaired their log.
-        let is_default = |kind: &Kind| {
-            settings.kinds.is_empty()
-                && *kind != Kind::TornWrites
-                && (settings.is_systematic || !kind.is_of_points())
-        };
+        let is_default = |kind: &Kind| settings.kinds.is_empty() && *kind != Kind::TornWrites;
         for kind in Kind::ALL.into_iter().filter(|kind| is_default(kind) || settings.kinds.contains(kind)) {
             match limits.obstacle(kind, timing.window) {
                 None => {}

@@ -62,9 +62,6 @@ pub struct Settings {
     /// The upgrades to draw from. They do not identify a stored search, because earlier releases drew none.
     #[serde(skip)]
     pub upgrades: Vec<UpgradePath>,
-    /// Whether the search uses crash points and the Chain's checks. Those of earlier releases did not.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_systematic: bool,
     /// Whether the search may add to the testnet's settings.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub varies: bool,
@@ -149,12 +146,12 @@ impl Generator {
 
     /// Returns the names of the Chain's checks that each run must pass, as far as they apply to its nodes.
     pub fn chain_checks(&self) -> impl Iterator<Item = String> {
-        let Settings { is_systematic, skipped_checks, checks, .. } = &self.settings;
+        let Settings { skipped_checks, checks, .. } = &self.settings;
         let is_listed = |name: &String| {
             checks.iter().any(|it| matches!(it, Expectation::Check(own) if own.name == *name))
         };
         let names = self.testnet.optional_checks().into_iter();
-        names.filter(move |name| *is_systematic && !skipped_checks.contains(name) && !is_listed(name))
+        names.filter(move |name| !skipped_checks.contains(name) && !is_listed(name))
     }
 
     /// Returns the checks of a user's experiment that must pass regardless of its faults.
@@ -449,8 +446,7 @@ impl Generator {
     /// Returns whether the load stays light because the node's own wallet signs it. A probe is too short to measure
     /// what a wallet sustains.
     fn spares_wallet(&self) -> bool {
-        let has_wallet = self.testnet.declarations().iter().any(|chain| chain.signed && chain.send.is_some());
-        has_wallet && self.settings.is_systematic
+        self.testnet.declarations().iter().any(|chain| chain.signed && chain.send.is_some())
     }
 
     fn takes_load(&self) -> bool {

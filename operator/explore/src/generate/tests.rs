@@ -34,10 +34,10 @@ fn all_suitable_kinds_are_drawn_and_only_their_runs_intercept_calls() {
 }
 
 #[test]
-fn a_systematic_search_gives_a_node_that_signs_its_transactions_less_load() {
-    for (chain, is_systematic, load) in [("litecoin", true, 2), ("etcd", true, 20), ("litecoin", false, 20)] {
+fn a_search_gives_a_node_that_signs_its_transactions_less_load() {
+    for (chain, load) in [("litecoin", 2), ("etcd", 20)] {
         let testnet = bundled(&format!("name: {chain}"), &format!("nodes: [{FOUR}]"));
-        let own = Generator::new(&testnet, Settings { is_systematic, ..Settings::default() }).unwrap();
+        let own = Generator::new(&testnet, Settings::default()).unwrap();
         let loads =
             [own.preview(None).next().unwrap().case.load, own.setting(0, &History::default(), None).load];
         assert_eq!(loads, [Some(load); 2]);
@@ -131,15 +131,16 @@ fn a_plain_split_comes_first_and_then_what_is_untried() {
         own.settings.seed = seed;
         let runs: Vec<BTreeSet<Kind>> = own.preview(None).take(80).map(|drawn| drawn.kinds).collect();
         assert_eq!(runs[0], [Kind::Halves].into());
-        assert!(runs[..12].iter().flatten().collect::<BTreeSet<_>>().into_iter().eq(own.kinds()), "{runs:?}");
+        let drawn = Vec::from_iter(own.kinds().iter().filter(|kind| !kind.is_of_points()));
+        assert_eq!(Vec::from_iter(runs[..12].iter().flatten().collect::<BTreeSet<_>>()), drawn, "{runs:?}");
         let mut pairs = Pairs::default();
         for kinds in &runs {
             pairs.count(kinds, 1);
         }
         let untried = |one: &Kind| {
-            own.kinds().iter().filter(|other| *other < one && pairs.runs(*one, **other) == 0).count()
+            drawn.iter().filter(|other| **other < one && pairs.runs(*one, ***other) == 0).count()
         };
-        let untried: usize = own.kinds().iter().map(untried).sum();
+        let untried: usize = drawn.iter().copied().map(untried).sum();
         assert!(untried <= 25, "{untried} of 105 pairs");
     }
 }

@@ -11,7 +11,7 @@ fn cosmos(parameters: &str, fields: &str) -> Testnet {
 }
 
 fn varying(testnet: &Testnet) -> Generator {
-    Generator::new(testnet, Settings { is_systematic: true, varies: true, ..Settings::default() }).unwrap()
+    Generator::new(testnet, Settings { varies: true, ..Settings::default() }).unwrap()
 }
 
 fn surveys(generator: &Generator) -> impl Iterator<Item = Case> {
@@ -65,11 +65,10 @@ fn what_the_user_has_set_or_patched_stays() {
 }
 
 #[test]
-fn a_search_that_does_not_vary_keeps_the_testnet_and_only_a_systematic_one_has_the_checks() {
+fn a_search_that_does_not_vary_keeps_the_testnet_and_has_the_checks() {
     let own = cosmos("pruning: tight", "nodes: [{name: v, count: 3}], load: {transfersPerSecond: 5}");
-    for (is_systematic, skipped, expected) in [(false, "", 0), (true, "", 2), (true, "pruning", 1)] {
-        let settings =
-            Settings { is_systematic, skipped_checks: vec![skipped.to_owned()], ..Settings::default() };
+    for (skipped, expected) in [("", 2), ("pruning", 1)] {
+        let settings = Settings { skipped_checks: vec![skipped.to_owned()], ..Settings::default() };
         let (testnet, experiments) = Generator::new(&own, settings).unwrap().suite(5);
         assert_eq!(testnet, own);
         let checks = |it: &netsplit_spec::Experiment| {

@@ -120,8 +120,11 @@ impl Folder {
         if state.format != FORMAT {
             return Err(refusal(format!("it has format {}, and this netsplit reads {FORMAT}", state.format)));
         }
-        // Earlier releases stored the secrets.
+        // Earlier releases stored the secrets, and whether the search had crash points and the Chain's checks.
         self.secrets().mask(&mut state.subject);
+        if let Some(Value::Object(settings)) = state.subject.get_mut("settings") {
+            settings.remove("is_systematic");
+        }
         if state.subject != self.subject {
             return Ok(Earlier::Other);
         }

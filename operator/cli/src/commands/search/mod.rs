@@ -34,6 +34,14 @@ pub async fn explore(target: &dyn Target, args: &ExploreArgs) -> Result<ExitCode
         checks::ensure(experiment, &subject.testnet.started_for(experiment), target.kind())?;
     }
     let mut warnings = Vec::from_iter(choice::warn(&subject.testnet, target.kind()));
+    if !args.no_vary && !subject.settings.varies {
+        let warning = format!(
+            "the testnet is not varied, because the search in {} began without that: name another folder with --report",
+            args.report.display()
+        );
+        eprintln!("warning: {warning}");
+        warnings.push(warning);
+    }
     if subject.settings.varies
         && let Err(error) = target.check(&subject.generator.varied_example()).await
     {

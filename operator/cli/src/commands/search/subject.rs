@@ -49,8 +49,8 @@ impl Subject {
         Self::new(testnet, self.settings, self.experiments)
     }
 
-    /// Takes over what the release of an earlier search in the report's folder has decided: the version of a bundled
-    /// chain, and whether the search is systematic.
+    /// Takes over what an earlier search in the report's folder has decided: the version of a bundled chain, and
+    /// that its testnet is not varied.
     pub fn resuming(self, args: &ExploreArgs) -> Result<Self> {
         let Some(stored) = Folder::subject_in(&args.report) else { return Ok(self) };
         let Self { mut testnet, mut settings, experiments, .. } = self;
@@ -58,10 +58,7 @@ impl Subject {
             let Testnet { in_images, rules, .. } = testnet;
             testnet = Testnet { in_images, rules, ..testnet.inheriting(&earlier) };
         }
-        let earlier = serde_json::from_value::<Settings>(stored["settings"].clone());
-        if earlier.is_ok_and(|earlier| !earlier.is_systematic) && settings.kinds.is_empty() {
-            settings = Settings { is_systematic: false, varies: false, ..settings };
-        }
+        settings.varies &= stored["settings"]["varies"] == true;
         Self::new(testnet, settings, experiments)
     }
 
@@ -108,7 +105,6 @@ fn settings(args: &ExploreArgs, testnet: &Testnet, experiments: &[Experiment]) -
     let mut kinds = args.kinds.clone();
     kinds.sort();
     kinds.dedup();
-    let is_systematic = kinds.is_empty() || kinds.iter().any(|kind| kind.is_of_points());
     Ok(Settings {
         seed: args.seed.unwrap_or_else(|| testnet.seed()),
         kinds,
@@ -119,8 +115,7 @@ fn settings(args: &ExploreArgs, testnet: &Testnet, experiments: &[Experiment]) -
         checks,
         folder: experiments.iter().find_map(|experiment| experiment.folder.clone()),
         upgrades: Vec::new(),
-        is_systematic,
-        varies: is_systematic && !args.no_vary,
+        varies: !args.no_vary,
         skipped_checks: args.skip_checks.clone(),
     })
 }

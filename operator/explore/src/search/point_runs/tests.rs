@@ -38,7 +38,7 @@ struct World {
 impl World {
     fn new(kinds: &[Kind]) -> Self {
         let (testnet, _) = documents("", "{name: n, count: 2}, {name: f, role: full}", "");
-        let settings = Settings { kinds: kinds.to_vec(), is_systematic: true, ..Settings::default() };
+        let settings = Settings { kinds: kinds.to_vec(), ..Settings::default() };
         Self {
             generator: Generator::new(&testnet, settings).unwrap(),
             search: Search::default(),
@@ -280,8 +280,7 @@ fn a_setting_with_which_a_node_fails_at_once_does_not_hide_the_points() {
     let chain = "parameters: {cache: &a {type: string, default: a}, store: *a, sync: *a}, \
                  vary: {parameters: {cache: [b], store: [b], sync: [b]}}";
     let (testnet, _) = documents(chain, "{name: n}, {name: f, role: full}", "");
-    let settings =
-        Settings { kinds: POINTS.to_vec(), is_systematic: true, varies: true, ..Settings::default() };
+    let settings = Settings { kinds: POINTS.to_vec(), varies: true, ..Settings::default() };
     let generator = Generator::new(&testnet, settings).unwrap();
     let world = World { generator, ..World::new(&POINTS) }.run(4, |_, _| Effect::Nothing);
     assert_eq!(world.search.findings.len(), 1);
@@ -300,8 +299,7 @@ fn a_setting_with_which_a_node_fails_at_once_does_not_hide_the_points() {
 fn a_way_to_sync_is_tested_only_by_a_run_in_which_a_node_has_joined() {
     let chain = "parameters: {sync: {type: string, default: a}}, vary: {joiner: {sync: [b]}}";
     let (testnet, _) = documents(chain, "{name: n}, {name: f, role: full}", "");
-    let settings =
-        Settings { kinds: POINTS.to_vec(), is_systematic: true, varies: true, ..Settings::default() };
+    let settings = Settings { kinds: POINTS.to_vec(), varies: true, ..Settings::default() };
     for has_bad_shutdown in [false, true] {
         let generator = Generator::new(&testnet, settings.clone()).unwrap();
         let world = World { generator, has_bad_shutdown, ..World::new(&[]) }.run(1, |_, _| Effect::Nothing);
