@@ -79,7 +79,7 @@ pub fn between(current: &Testnet, wanted: &Testnet) -> Vec<Difference> {
             field: field.clone(),
             current: old.get(field).map(|value| shown(field, value)),
             wanted: new.get(field).map(|value| shown(field, value)),
-            takes: if replaces_chain(field) { Takes::Genesis } else { takes(field, validates) },
+            takes: if replaces_chain(field) { Takes::Genesis } else { takes(field, has_setup, validates) },
         })
         .collect();
     let (before, after) = (order(current, wanted), order(wanted, current));
@@ -106,7 +106,7 @@ fn order<'a>(of: &'a Testnet, other: &Testnet) -> Vec<&'a str> {
     names.filter(|name| other.nodes.iter().any(|group| group.name == *name)).collect()
 }
 
-fn takes(field: &str, validates: impl Fn(&str) -> bool) -> Takes {
+fn takes(field: &str, has_setup: bool, validates: impl Fn(&str) -> bool) -> Takes {
     let mut path = field.split('.');
     let mut next = || path.next().unwrap_or_default();
     let (first, second, third) = (next(), next(), next());
@@ -130,6 +130,8 @@ fn takes(field: &str, validates: impl Fn(&str) -> bool) -> Takes {
             "regions" | "byzantine" | "identities" | "victim" | "program" | "image" | "overlay" | "args"
             | "env" | "files" | "sidecars",
         ) => Takes::Restart,
+        // The result of a ceremony includes the patches on Kubernetes, and they may change its genesis.
+        ("nodes", _, "patches") if !has_setup => Takes::Restart,
         ("nodes", group, _) if !validates(group) => Takes::Restart,
         _ => Takes::Genesis,
     }
@@ -287,6 +289,20 @@ mod tests {
         ];
         let found = changes(&with("old", ""), &with("new", "secrets: [URL],"));
         assert_eq!(found, expected.map(|(text, takes)| (text.to_owned(), takes)));
+    }
+
+    #[test]
+    fn a_patch_of_a_validator_takes_a_restart() {
+        let with = |value: u32| {
+            format!(
+                "chain: {{name: cometbft}}, blockTime: 1s, \
+                 nodes: [{{name: v, patches: [{{file: config/config.toml, add: {{mempool.size: {value}}}}}]}}]"
+            )
+        };
+        assert_eq!(
+            Vec::from_iter(changes(&with(1), &with(2)).iter().map(|(_, takes)| *takes)),
+            [Takes::Restart]
+        );
     }
 
     #[test]
