@@ -81,7 +81,7 @@ proptest! {
         prop_assert_eq!(run.verdict.phase, expected.verdict.phase);
     }
 
-    /// No step panics, and every requested fault is healed before the end.
+    /// No step panics, the run ends, and every requested fault is healed before the end.
     #[test]
     fn no_observation_keeps_a_fault_from_its_heal(seed in prop::collection::vec((0u64..4_000, 0usize..6, 0u64..40, any::<u8>()), 1..60)) {
         wild(&seed);
@@ -89,12 +89,17 @@ proptest! {
 }
 
 fn wild(script: &[(u64, usize, u64, u8)]) {
+    const WILD_ROUNDS: u32 = 40;
     let mut state = start(&split_brain_experiment(), EPOCH);
     let (mut now, mut applied, mut healed) = (EPOCH, 0, 0);
-    for _ in 0..40 {
+    // Time may stand still, or be set back. After the first rounds it moves on, so every time limit expires.
+    for round in 0..WILD_ROUNDS + 1_000 {
         for (gap, node, height, bits) in script {
-            // Time may stand still, or be set back.
-            now = if bits & 64 > 0 { now.saturating_sub(*gap) } else { now + gap };
+            now = match round {
+                WILD_ROUNDS.. => now + 1_000,
+                _ if bits & 64 > 0 => now.saturating_sub(*gap),
+                _ => now + gap,
+            };
             let bit = |n: u8| bits & (1 << n) > 0;
             let mut nodes: Vec<NodeObserved> = (0..6)
                 .map(|index| NodeObserved {
@@ -141,6 +146,7 @@ fn wild(script: &[(u64, usize, u64, u8)]) {
             }
         }
     }
+    panic!("the run never ends: it is still {:?}", state.phase());
 }
 
 mod extended {
