@@ -36,11 +36,11 @@ impl Kind {
         let program = Path::new(arguments.first()?).file_name()?.to_str()?;
         Some(match arguments.get(1).map(String::as_str) {
             _ if program.starts_with("netsplit-node") => Self::Node,
-            Some("__outer") => Self::Supervisor,
-            Some("__inner") => Self::Sandbox,
+            Some("__supervisor") => Self::Supervisor,
+            Some("__sandbox") => Self::Sandbox,
             Some("agent") => Self::Agent,
             Some("__watchdog") => Self::Watchdog,
-            Some("__sweeper") => Self::OrphanKiller,
+            Some("__orphan-killer") => Self::OrphanKiller,
             Some("__listener") => Self::Listener,
             _ => Self::Other,
         })

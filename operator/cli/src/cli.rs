@@ -15,13 +15,11 @@ mod nodes;
 mod reference;
 mod searches;
 
-use std::path::PathBuf;
-
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use netsplit_builtin_cli::{files::FilesArgs, stake::StakeArgs, wallet::WalletArgs};
-use netsplit_controller::OperatorArgs;
 
 pub use self::{documents::*, faults::*, images::*, lifecycle::*, looking::*, nodes::*, searches::*};
+use crate::processes::Process;
 pub use crate::targets::Place;
 
 #[derive(Debug, Parser)]
@@ -64,6 +62,23 @@ pub struct PlaceArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    #[command(flatten)]
+    Offline(Offline),
+    #[command(flatten)]
+    OnTarget(OnTarget),
+    /// List or print the bundled chains, or check your own Chain
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  netsplit chain list\n  netsplit chain show etcd > mine.yaml\n  netsplit chain check mine.yaml"
+    )]
+    Chain(ChainCommand),
+    #[command(flatten)]
+    Process(Process),
+}
+
+/// The commands that need neither this machine's testnets nor a cluster.
+#[derive(Debug, Subcommand)]
+pub enum Offline {
     /// Write a testnet and an experiment to start from
     ///
     /// The command writes quickstart.yaml and split-brain.yaml, both with comments, and their JSON Schema for
@@ -74,12 +89,6 @@ pub enum Command {
         after_help = "Examples:\n  netsplit examples\n  netsplit examples crashes counter\n  netsplit examples --all --dir examples"
     )]
     Examples(ExamplesArgs),
-    /// List or print the bundled chains, or check your own Chain
-    #[command(
-        subcommand,
-        after_help = "Examples:\n  netsplit chain list\n  netsplit chain show etcd > mine.yaml\n  netsplit chain check mine.yaml"
-    )]
-    Chain(ChainCommand),
     /// Check files for errors without starting anything
     ///
     /// Each experiment is also checked against its testnet. The testnet can be defined in the same file, in
@@ -89,14 +98,30 @@ pub enum Command {
     /// Print the JSON Schema of Testnet, Experiment and Chain documents, for editors
     #[command(after_help = "Example:\n  netsplit schema > netsplit.schema.json")]
     Schema,
-    /// Check that testnets can run here, and explain how to fix any problem
-    Doctor(JsonArgs),
     /// List, pull, load or remove the container images that this machine has cached
     ///
     /// A testnet that runs in images pulls them by itself. The cache is in `~/.cache/netsplit/images`, unless
     /// `NETSPLIT_IMAGE_CACHE` names another folder.
     #[command(after_help = after_help::IMAGES)]
     Images(ImagesArgs),
+    /// Compare the verdicts, recovery, latency, throughput and memory of two reports
+    ///
+    /// To distinguish a real change from noise, each report needs at least three runs. Use `netsplit run
+    /// --repeat` to produce them.
+    #[command(after_help = after_help::COMPARE)]
+    Compare(CompareArgs),
+    /// Print a tab completion script for a shell
+    #[command(after_help = "Examples:\n  source <(netsplit completions bash)     # in ~/.bashrc\n  \
+                            source <(netsplit completions zsh)      # in ~/.zshrc, after compinit\n  \
+                            netsplit completions fish | source      # in ~/.config/fish/config.fish")]
+    Completions(CompletionsArgs),
+}
+
+/// The commands that work on the testnets of this machine or of a cluster.
+#[derive(Debug, Subcommand)]
+pub enum OnTarget {
+    /// Check that testnets can run here, and explain how to fix any problem
+    Doctor(JsonArgs),
     /// Start a testnet, or apply changes to a running one
     ///
     /// The testnet runs in the foreground until you press Ctrl-C, unless you pass `--detach`. If the testnet
@@ -158,12 +183,6 @@ pub enum Command {
     /// or a `powerOff`.
     #[command(after_help = after_help::CRASH_POINTS)]
     CrashPoints(CrashPointsArgs),
-    /// Compare the verdicts, recovery, latency, throughput and memory of two reports
-    ///
-    /// To distinguish a real change from noise, each report needs at least three runs. Use `netsplit run
-    /// --repeat` to produce them.
-    #[command(after_help = after_help::COMPARE)]
-    Compare(CompareArgs),
     /// Partition the network into sides that cannot reach each other
     #[command(
         after_help = "Example:\n  netsplit split validator-0,validator-1,full-0 validator-2,validator-3,full-1 --for 20s"
@@ -232,77 +251,6 @@ pub enum Command {
     Logs(LogsArgs),
     /// Stop a testnet and delete its data
     Down(DownArgs),
-    /// Print a tab completion script for a shell
-    #[command(after_help = "Examples:\n  source <(netsplit completions bash)     # in ~/.bashrc\n  \
-                            source <(netsplit completions zsh)      # in ~/.zshrc, after compinit\n  \
-                            netsplit completions fish | source      # in ~/.config/fish/config.fish")]
-    Completions(CompletionsArgs),
-    /// Run the Kubernetes operator, which the Helm chart normally starts for you
-    Operator(OperatorArgs),
-    /// Run the supervisor of a testnet (started by `up` and `run`)
-    #[command(name = "__outer", hide = true)]
-    Supervisor { dir: PathBuf },
-    /// Run the sandbox, which owns a testnet's namespaces (started by `__outer`)
-    #[command(name = "__inner", hide = true)]
-    Sandbox,
-    /// Run the link agent (started by `__inner`)
-    #[command(hide = true)]
-    Agent,
-    /// Resume paused nodes if the sandbox hangs (started by `__inner`)
-    #[command(name = netsplit_backend_local::WATCHDOG_COMMAND, hide = true)]
-    Watchdog,
-    /// Evaluate templates and expressions with limited memory (started by any command that reads a Chain)
-    #[command(name = netsplit_declared::WORKER_COMMAND, hide = true)]
-    Evaluator,
-    /// Kill the processes that nodes leave behind when the sandbox exits (started by `__inner`)
-    #[command(name = netsplit_backend_local::ORPHAN_KILLER_COMMAND, hide = true)]
-    OrphanKiller,
-    /// Run a user's script, and then kill its remaining processes (started by `__outer`)
-    #[command(name = netsplit_backend_local::SCRIPT_COMMAND, hide = true)]
-    Script {
-        #[arg(last = true)]
-        words: Vec<String>,
-    },
-    /// Patch the files that a node's `init` has written (runs in the node's pod)
-    #[command(name = netsplit_backend_kubernetes::patcher::COMMAND, hide = true)]
-    Patcher { folder: PathBuf },
-    /// Write a node's files, run its `init` and supervise its processes (started by `__inner`)
-    #[command(name = netsplit_backend_local::LAUNCH_COMMAND, hide = true)]
-    Launch {
-        #[arg(last = true)]
-        words: Vec<String>,
-    },
-    /// Answer a node's system calls, for power losses, disk faults and clock faults (started by `__inner`)
-    #[command(name = netsplit_backend_local::LISTENER_COMMAND, hide = true)]
-    Listener {
-        #[arg(last = true)]
-        words: Vec<std::ffi::OsString>,
-    },
-    /// Run a `setup` command without network access (started by `__outer`)
-    #[command(name = netsplit_backend_local::ISOLATED_COMMAND, hide = true)]
-    Isolated {
-        #[arg(last = true)]
-        words: Vec<String>,
-    },
-    /// Copy the launcher into a pod that has no link agent (started by Kubernetes)
-    #[command(name = netsplit_backend_kubernetes::INSTALL_COMMAND, hide = true)]
-    InstallShim { folder: PathBuf },
-    /// Run the link agent of a pod (started by Kubernetes)
-    #[command(name = netsplit_backend_kubernetes::agent::COMMAND, hide = true)]
-    PodAgent(netsplit_cli_kubernetes::pod_agent::PodAgentArgs),
-    /// Echo UDP packets at a pod's address, or request an echo from another pod (started by `doctor`)
-    #[command(name = netsplit_backend_kubernetes::echo::COMMAND, hide = true)]
-    PodEcho {
-        address: std::net::IpAddr,
-        #[arg(long)]
-        ask: bool,
-    },
-    /// Lead a setup ceremony in its pod (started by Kubernetes)
-    #[command(name = netsplit_backend_kubernetes::setup::in_pod::COMMAND, hide = true)]
-    PodSetup { address: std::net::IpAddr, max_bytes: usize },
-    /// Reassemble the files that a pod receives in parts (started by Kubernetes)
-    #[command(name = netsplit_backend_kubernetes::parts::COMMAND, hide = true)]
-    JoinFiles { from: PathBuf, to: PathBuf, prefix: Option<String> },
 }
 
 /// Selects a running testnet.

@@ -4,6 +4,7 @@
 //!
 //! * `cli.rs` and `cli/` define the commands, and `commands/` implements them. The parts that depend on where
 //!   the testnet runs are in `local/` and in [`netsplit_cli_kubernetes`].
+//! * `processes.rs` defines and runs the operator and the hidden commands.
 //! * [`netsplit_builtin_cli`] has the commands of the built-in chain.
 //! * `folders.rs` and `commands/request.rs` find the files, experiments and testnets that a command line
 //!   refers to.
@@ -38,20 +39,19 @@ mod local;
 mod overrides;
 mod preflight;
 mod problem;
+mod processes;
 mod report_folder;
 mod tail;
 
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
-use netsplit_backend_kubernetes::echo;
 use netsplit_builtin_cli::{files, init_contract, stake, wallet};
 use netsplit_cli_base::{output, shutdown, targets, units};
-use netsplit_cli_kubernetes::{AppliedChains, Kubernetes, pod_agent, pod_setup};
-use tracing_subscriber::EnvFilter;
+use netsplit_cli_kubernetes::{AppliedChains, Kubernetes};
 
 use crate::{
-    cli::{ChainCommand, Cli, Command, Place, PlaceArgs},
+    cli::{ChainCommand, Cli, Command, Offline, OnTarget, Place, PlaceArgs},
     local::Local,
     problem::Usage,
     targets::Target,
@@ -90,93 +90,72 @@ fn print_answer(answer: &clap::Error) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-fn dispatch(cli: Cli) -> Result<ExitCode> {
-    match cli.command {
-        // Namespaces can only be entered before the first thread starts.
-        Command::Sandbox => netsplit_backend_local::run_sandbox().context("the sandbox failed")?,
-        Command::Agent => netsplit_backend_local::run_agent().context("the link agent failed")?,
-        Command::Watchdog => netsplit_backend_local::run_watchdog().context("the watchdog failed")?,
-        Command::Evaluator => netsplit_declared::run_worker().context("the evaluator failed")?,
-        Command::OrphanKiller => {
-            netsplit_backend_local::run_orphan_killer().context("the orphan killer failed")?;
+fn dispatch(Cli { place, command }: Cli) -> Result<ExitCode> {
+    match command {
+        Command::Process(process) => process.run(),
+        Command::Offline(command) => {
+            prepare(&place, false)?;
+            offline(&place, command)
         }
-        Command::Script { words } => netsplit_backend_local::run_subreaper(&words)?,
-        Command::Launch { words } => return Ok(netsplit_backend_local::run_launcher(&words)?.into()),
-        Command::Listener { words } => return Ok(netsplit_backend_local::run_listener(words)?),
-        Command::Isolated { words } => return Err(netsplit_backend_local::run_isolated(&words).into()),
-        Command::InstallShim { folder } => pod_agent::install_shim(&folder)?,
-        Command::Operator(args) => {
-            log_to_stderr();
-            if let Some(bytes) = args.memory_limit {
-                netsplit_declared::fit_into_memory(bytes);
+        Command::Chain(command) => {
+            prepare(&place, false)?;
+            match command {
+                ChainCommand::List(args) => commands::chain::list(args.json),
+                ChainCommand::Show { name } => commands::chain::show(&name)?,
+                ChainCommand::Check(args) => {
+                    runtime()?
+                        .block_on(async { commands::chain::check(&*connect(&place).await?, &args).await })?;
+                }
             }
-            runtime()?.block_on(netsplit_controller::run(args, chains::of))?;
+            Ok(ExitCode::SUCCESS)
         }
-        Command::Supervisor { dir } => {
-            log_to_stderr();
-            runtime()?.block_on(netsplit_supervisor::run(&dir, chains::of))?;
+        Command::OnTarget(OnTarget::Explore(args)) if args.dry_run.is_some() => {
+            prepare(&place, true)?;
+            commands::search::dry_run(&args).map(|()| ExitCode::SUCCESS)
         }
-        Command::Patcher { folder } => {
-            log_to_stderr();
-            runtime()?.block_on(pod_agent::run_patcher(folder))?;
+        Command::OnTarget(command) => {
+            report_folder::withdraw(&command)?;
+            if let OnTarget::Run(args) = &command
+                && args.dry_run
+            {
+                prepare(&place, true)?;
+                // A dry run must work without a cluster, so it does not look for a running testnet there.
+                let local = Local::default();
+                let target = matches!(place.on, Place::Machine).then_some(&local as &dyn Target);
+                return runtime()?.block_on(commands::dry_run::run(target, args)).map(|()| ExitCode::SUCCESS);
+            }
+            prepare(&place, false)?;
+            runtime()?.block_on(async { on_target(&*connect(&place).await?, command).await })
         }
-        Command::PodAgent(args) => {
-            log_to_stderr();
-            runtime()?.block_on(pod_agent::run(args))?;
-        }
-        Command::PodEcho { address, ask: false } => runtime()?.block_on(echo::serve(address))?,
-        Command::PodEcho { address, ask: true } => runtime()?.block_on(echo::ask(address))?,
-        Command::PodSetup { address, max_bytes } => {
-            runtime()?.block_on(pod_setup::run(address, max_bytes))?;
-        }
-        Command::JoinFiles { from, to, prefix } => {
-            netsplit_backend_kubernetes::parts::join(&from, &to, &prefix.unwrap_or_default())?;
-        }
-        command => return dispatch_for_user(&cli.place, command),
     }
-    Ok(ExitCode::SUCCESS)
 }
 
-fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
-    report_folder::withdraw(&command)?;
+/// Sets up the process for a user's command.
+fn prepare(place: &PlaceArgs, is_dry_run: bool) -> Result<()> {
     shutdown::listen_as_first_process()?;
     images::choice::configure(place)?;
     if place.on == Place::Kubernetes {
-        let is_dry_run = match &command {
-            Command::Run(args) => args.dry_run,
-            Command::Explore(args) => args.dry_run.is_some(),
-            _ => false,
-        };
         documents::use_applied_chains(AppliedChains::new(place.namespace.clone(), chains::of, is_dry_run));
     }
+    Ok(())
+}
+
+fn offline(place: &PlaceArgs, command: Offline) -> Result<ExitCode> {
     match command {
-        // These commands need no target.
-        Command::Init(args) if args.contract => init_contract::run(&args.dir, args.force)?,
-        Command::Init(args) => commands::init::run(&args)?,
-        Command::Examples(args) => commands::examples::run(&args)?,
-        Command::Chain(ChainCommand::List(args)) => commands::chain::list(args.json),
-        Command::Chain(ChainCommand::Show { name }) => commands::chain::show(&name)?,
-        Command::Images(args) => commands::images::run(&args)?,
-        Command::Validate(args) => commands::validate::run(&args, place.on)?,
-        Command::Compare(args) => {
-            return commands::compare::run(&args).map(of_verdict);
-        }
-        Command::Schema => println!("{:#}", netsplit_spec::crd::json_schema()),
-        Command::Completions(args) => commands::completions::run(&args),
-        Command::Run(args) if args.dry_run => {
-            // A dry run must work without a cluster, so it does not look for a running testnet there.
-            let local = Local::default();
-            let target = matches!(place.on, Place::Machine).then_some(&local as &dyn Target);
-            runtime()?.block_on(commands::dry_run::run(target, &args))?;
-        }
-        Command::Explore(args) if args.dry_run.is_some() => commands::search::dry_run(&args)?,
-        command => return runtime()?.block_on(dispatch_async(place, command)),
+        Offline::Init(args) if args.contract => init_contract::run(&args.dir, args.force)?,
+        Offline::Init(args) => commands::init::run(&args)?,
+        Offline::Examples(args) => commands::examples::run(&args)?,
+        Offline::Images(args) => commands::images::run(&args)?,
+        Offline::Validate(args) => commands::validate::run(&args, place.on)?,
+        Offline::Compare(args) => return commands::compare::run(&args).map(of_verdict),
+        Offline::Schema => println!("{:#}", netsplit_spec::crd::json_schema()),
+        Offline::Completions(args) => commands::completions::run(&args),
     }
     Ok(ExitCode::SUCCESS)
 }
 
-async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
-    let target: Box<dyn Target> = match (place.on, &place.namespace) {
+async fn connect(place: &PlaceArgs) -> Result<Box<dyn Target>> {
+    Ok(match (place.on, &place.namespace) {
         (Place::Machine, Some(_)) => {
             return Err(Usage("--namespace is for --on kubernetes".to_owned()).into());
         }
@@ -186,73 +165,47 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
             Box::new(Local::default())
         }
         (Place::Kubernetes, namespace) => Box::new(Kubernetes::connect(namespace.clone(), chains::of).await?),
-    };
-    let target = &*target;
+    })
+}
+
+async fn on_target(target: &dyn Target, command: OnTarget) -> Result<ExitCode> {
     match command {
-        Command::Run(args) => {
+        OnTarget::Run(args) => {
             return commands::run::run(target, &args).await.map(of_verdict);
         }
-        Command::Explore(args) => return commands::search::explore(target, &args).await.map(of_verdict),
-        Command::Shrink(args) => return commands::search::shrink(target, &args).await.map(of_verdict),
-        Command::CrashPoints(args) => {
+        OnTarget::Explore(args) => return commands::search::explore(target, &args).await.map(of_verdict),
+        OnTarget::Shrink(args) => return commands::search::shrink(target, &args).await.map(of_verdict),
+        OnTarget::CrashPoints(args) => {
             return commands::crash_points::run(target, &args).await.map(of_verdict);
         }
-        Command::Sweep(args) => return Box::pin(commands::sweep::run(target, &args)).await.map(of_verdict),
-        Command::Doctor(args) => {
+        OnTarget::Sweep(args) => return Box::pin(commands::sweep::run(target, &args)).await.map(of_verdict),
+        OnTarget::Doctor(args) => {
             return commands::doctor::run(target, &args).await.map(of_verdict);
         }
-        Command::Exec(args) => return commands::exec::run(target, &args).await,
-        Command::Chain(ChainCommand::Check(args)) => commands::chain::check(target, &args).await?,
-        Command::Up(args) => commands::up::run(target, &args).await?,
-        Command::Stop(args) => commands::stop::run(target, &args).await?,
-        Command::Start(args) => commands::start::run(target, &args).await?,
-        Command::List(args) => commands::list::run(target, &args).await?,
-        Command::Status(args) => commands::status::run(target, &args).await?,
-        Command::Top(args) => commands::top::run(target, &args).await?,
-        Command::Page(args) => commands::page::run(target, &args).await?,
-        Command::Split(args) => commands::faults::split(target, &args).await?,
-        Command::Cut(args) => commands::faults::cut(target, &args).await?,
-        Command::Link(args) => commands::faults::link(target, &args).await?,
-        Command::Pause(args) => commands::faults::pause(target, &args).await?,
-        Command::Kill(args) => commands::faults::kill(target, &args).await?,
-        Command::PowerOff(args) => commands::faults::power_off(target, &args).await?,
-        Command::Links(args) => commands::links::run(target, &args).await?,
-        Command::Heal(args) => commands::faults::heal(target, &args).await?,
-        Command::Load(args) => commands::load::run(target, &args).await?,
-        Command::Restart(args) => commands::restart::run(target, &args).await?,
-        Command::Scale(args) => commands::scale::run(target, &args).await?,
-        Command::Stake(args) => stake::run(target, &args).await?,
-        Command::Wallet(args) => Box::pin(wallet::run(target, &args)).await?,
-        Command::Files(args) => files::run(target, &args).await?,
-        Command::Logs(args) => commands::logs::run(target, &args).await?,
-        Command::Down(args) => commands::down::run(target, &args).await?,
-        Command::Operator(_)
-        | Command::Init(_)
-        | Command::Examples(_)
-        | Command::Images(_)
-        | Command::Validate(_)
-        | Command::Compare(_)
-        | Command::Schema
-        | Command::Chain(_)
-        | Command::OrphanKiller
-        | Command::Script { .. }
-        | Command::Launch { .. }
-        | Command::Listener { .. }
-        | Command::Isolated { .. }
-        | Command::InstallShim { .. }
-        | Command::Completions(_)
-        | Command::Patcher { .. }
-        | Command::PodAgent(_)
-        | Command::PodEcho { .. }
-        | Command::PodSetup { .. }
-        | Command::JoinFiles { .. }
-        | Command::Supervisor { .. }
-        | Command::Sandbox
-        | Command::Agent
-        | Command::Evaluator
-        | Command::Watchdog => {
-            unreachable!("dispatched before the runtime starts")
-        }
+        OnTarget::Exec(args) => return commands::exec::run(target, &args).await,
+        OnTarget::Up(args) => commands::up::run(target, &args).await?,
+        OnTarget::Stop(args) => commands::stop::run(target, &args).await?,
+        OnTarget::Start(args) => commands::start::run(target, &args).await?,
+        OnTarget::List(args) => commands::list::run(target, &args).await?,
+        OnTarget::Status(args) => commands::status::run(target, &args).await?,
+        OnTarget::Top(args) => commands::top::run(target, &args).await?,
+        OnTarget::Page(args) => commands::page::run(target, &args).await?,
+        OnTarget::Split(args) => commands::faults::split(target, &args).await?,
+        OnTarget::Cut(args) => commands::faults::cut(target, &args).await?,
+        OnTarget::Link(args) => commands::faults::link(target, &args).await?,
+        OnTarget::Pause(args) => commands::faults::pause(target, &args).await?,
+        OnTarget::Kill(args) => commands::faults::kill(target, &args).await?,
+        OnTarget::PowerOff(args) => commands::faults::power_off(target, &args).await?,
+        OnTarget::Links(args) => commands::links::run(target, &args).await?,
+        OnTarget::Heal(args) => commands::faults::heal(target, &args).await?,
+        OnTarget::Load(args) => commands::load::run(target, &args).await?,
+        OnTarget::Restart(args) => commands::restart::run(target, &args).await?,
+        OnTarget::Scale(args) => commands::scale::run(target, &args).await?,
+        OnTarget::Stake(args) => stake::run(target, &args).await?,
+        OnTarget::Wallet(args) => Box::pin(wallet::run(target, &args)).await?,
+        OnTarget::Files(args) => files::run(target, &args).await?,
+        OnTarget::Logs(args) => commands::logs::run(target, &args).await?,
+        OnTarget::Down(args) => commands::down::run(target, &args).await?,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -267,14 +220,4 @@ fn runtime() -> Result<tokio::runtime::Runtime> {
         .enable_all()
         .build()
         .context("cannot start the async runtime")
-}
-
-/// Sends the log of the supervisor, operator or pod agent to standard error. `NETSPLIT_LOG` or `RUST_LOG`
-/// sets the filter.
-fn log_to_stderr() {
-    let filter = ["NETSPLIT_LOG", "RUST_LOG"].iter().find_map(|name| EnvFilter::try_from_env(name).ok());
-    let filter = filter.unwrap_or_else(|| EnvFilter::new("info"));
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false);
-    // Otherwise a failed write would be reported to standard error as well, which would panic.
-    log.log_internal_errors(false).init();
 }

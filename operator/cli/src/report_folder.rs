@@ -10,17 +10,17 @@ use std::{
 use clap::CommandFactory as _;
 
 use crate::{
-    cli::{Cli, Command},
+    cli::{Cli, OnTarget},
     problem::Usage,
 };
 
 /// Withdraws the report in the folder that this command is going to write to.
-pub fn withdraw(command: &Command) -> Result<(), Usage> {
+pub fn withdraw(command: &OnTarget) -> Result<(), Usage> {
     let folder: Option<&Path> = match command {
-        Command::Run(args) => args.report.as_deref(),
-        Command::Sweep(args) => args.report.as_deref(),
-        Command::Explore(args) if args.dry_run.is_none() => Some(&args.report),
-        Command::Shrink(args) => Some(&args.report),
+        OnTarget::Run(args) => args.report.as_deref(),
+        OnTarget::Sweep(args) => args.report.as_deref(),
+        OnTarget::Explore(args) => Some(&args.report),
+        OnTarget::Shrink(args) => Some(&args.report),
         _ => None,
     };
     folder.map_or(Ok(()), netsplit_report::withdraw)

@@ -91,13 +91,13 @@ pub use software::digest;
 pub use watchdog::run_watchdog;
 
 /// The hidden subcommand that must call [`run_sandbox`].
-pub const SANDBOX_COMMAND: &str = "__inner";
+pub const SANDBOX_COMMAND: &str = "__sandbox";
 /// The hidden subcommand that must call [`run_agent`].
 pub const AGENT_COMMAND: &str = "agent";
 /// The hidden subcommand that must call [`run_watchdog`].
 pub const WATCHDOG_COMMAND: &str = "__watchdog";
 /// The hidden subcommand that must call [`run_orphan_killer`].
-pub const ORPHAN_KILLER_COMMAND: &str = "__sweeper";
+pub const ORPHAN_KILLER_COMMAND: &str = "__orphan-killer";
 /// The hidden subcommand that must call [`run_subreaper`] with the arguments after `--`.
 pub const SCRIPT_COMMAND: &str = "__script";
 /// The hidden subcommand that must call [`run_launcher`] with the arguments after `--`, if there are any.

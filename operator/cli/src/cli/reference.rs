@@ -244,7 +244,7 @@ fn the_generated_docs_describe_every_command() {
         (BUILT_IN_PAGE, built_in, "\n### netsplit wallet swap offer\n"),
     ] {
         let page = blocks.join("\n\n") + "\n";
-        assert!(page.contains(heading) && !page.contains("__outer"), "{page}");
+        assert!(page.contains(heading) && !page.contains("__supervisor"), "{page}");
         netsplit_testkit::assert_generated(&format!("docs/{file}"), "commands", &page);
     }
 }

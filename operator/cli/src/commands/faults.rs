@@ -149,12 +149,12 @@ mod tests {
     use clap::Parser as _;
 
     use super::*;
-    use crate::cli::{Cli, Command};
+    use crate::cli::{Cli, Command, OnTarget};
 
     fn healed(arguments: &str) -> Result<Option<Selector>, String> {
         let line = format!("netsplit heal {arguments}");
         match Cli::try_parse_from(line.split_whitespace()).map_err(|error| error.to_string())?.command {
-            Command::Heal(args) => selector_to_heal(&args).map_err(|usage| usage.0),
+            Command::OnTarget(OnTarget::Heal(args)) => selector_to_heal(&args).map_err(|usage| usage.0),
             other => panic!("{other:?}"),
         }
     }

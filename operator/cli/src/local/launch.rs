@@ -311,7 +311,7 @@ fn spawn(dir: &TestnetDir, cache: Option<&CeremonyCache>) -> Result<Child> {
     let input =
         cache.map(CeremonyCache::to_stdin).transpose().context("cannot share the cache of `setup`")?;
     Command::new(exe)
-        .arg("__outer")
+        .arg(crate::processes::SUPERVISOR_COMMAND)
         .arg(&dir.root)
         .stdin(input.unwrap_or_else(Stdio::null))
         .stdout(log)

@@ -409,7 +409,7 @@ fn bash_completes_commands_and_options_but_nothing_hidden() {
     let folder = Folder::new();
     for shell in ["zsh", "fish", "bash"] {
         let script = folder.ok(["completions", shell]);
-        assert!(script.contains("dry-run") && !script.contains("__outer"), "{shell}: {script}");
+        assert!(script.contains("dry-run") && !script.contains("__supervisor"), "{shell}: {script}");
         fs::write(folder.path().join(shell), script).unwrap();
     }
     let complete = r#"source ./bash; COMP_WORDS=(netsplit "$@"); COMP_CWORD=$#
