@@ -63,7 +63,7 @@ setup-bench: setup-chains setup-images ## install what the benchmarks need, exce
 setup-dist: ## install the Debian packages that `make dist` needs
 	@scripts/setup.sh dist
 
-cometbft: ## build CometBFT with Go unless it is cached, and print its path, for testnets with `chain: {cometbft: {}}`
+cometbft: ## build CometBFT with Go unless it is cached, and print its path, for testnets with `chain: {name: cometbft}`
 	@folder=$$(scripts/cometbft.sh) && echo "NETSPLIT_COMETBFT=$$folder/cometbft" && echo "NETSPLIT_ABCI_CLI=$$folder/abci-cli"
 
 wasmd: ## build wasmd with Go unless it is cached, and print its path, for the examples of the chain `cosmos`

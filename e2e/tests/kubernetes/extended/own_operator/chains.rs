@@ -10,7 +10,7 @@ fn a_testnet_waits_for_its_chain_and_keeps_it() {
     let here = &place.here;
     // With the example's load, CometBFT in pods needs most of two cores.
     let example = include_str!("../../../../../examples/cometbft.yaml")
-        .edited("cometbft: {}", "name: mine")
+        .edited("    name: cometbft", "    name: mine")
         .edited("50/s", "5/s");
     let (testnet, experiment) = example.split_once("---\n").unwrap();
     here.namespace.apply(testnet);
