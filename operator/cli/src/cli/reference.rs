@@ -4,6 +4,8 @@
 //! The pages are built from clap's data rather than from the output of `--help`, so they do not depend on the
 //! width of the terminal or on the environment.
 
+use std::collections::BTreeMap;
+
 use clap::{Arg, ArgAction, Command, CommandFactory as _, Parser as _};
 
 use super::{
@@ -14,6 +16,12 @@ use super::{
 /// The pages, relative to `docs`.
 const GENERAL_PAGE: &str = "reference/command-line.md";
 const BUILT_IN_PAGE: &str = "built-in-chain/commands.md";
+
+/// The length from which a description is printed only once on a page. A link would not shorten any other.
+const LONG_DESCRIPTION: usize = 100;
+
+/// The long descriptions that a page has so far, each with a link to the command that has it.
+type Described = BTreeMap<String, String>;
 
 /// A visible command.
 #[derive(Clone)]
@@ -45,9 +53,9 @@ impl<'a> Entry<'a> {
     }
 
     /// Returns the sections of a group's commands and of all commands below them.
-    fn sections_of(&self, group: &Group, level: usize) -> Vec<String> {
+    fn sections_of(&self, group: &Group, level: usize, described: &mut Described) -> Vec<String> {
         let entries: Vec<Self> = self.members(group).iter().flat_map(Self::with_descendants).collect();
-        entries.iter().flat_map(|entry| entry.section(level)).collect()
+        entries.iter().flat_map(|entry| entry.section(level, described)).collect()
     }
 
     /// Returns the tables of the subcommands. `netsplit` itself has one table for each group.
@@ -100,7 +108,7 @@ impl<'a> Entry<'a> {
 
     /// Returns the Markdown blocks of this command's section. Its heading has this level, or the next one for a
     /// subcommand such as `wallet send`.
-    fn section(&self, level: usize) -> Vec<String> {
+    fn section(&self, level: usize, described: &mut Described) -> Vec<String> {
         let level = "#".repeat(level + usize::from(!self.ancestors().is_empty()));
         let mut blocks = vec![format!("{level} {}", self.name())];
         let about = self.command.get_long_about().or(self.command.get_about()).unwrap().to_string();
@@ -109,7 +117,15 @@ impl<'a> Entry<'a> {
         let usage = self.command.clone().render_usage().to_string();
         blocks.push(format!("```text\n{}\n```", usage.strip_prefix("Usage: ").unwrap()));
         blocks.extend(self.command_tables());
-        blocks.extend(argument_tables(&self.own_arguments()));
+        let mut describe = |arg: &Arg| match description(arg) {
+            text if let Some(first) = described.get(&text) => format!("As for {first}."),
+            text if text.len() < LONG_DESCRIPTION => text,
+            text => {
+                described.insert(text.clone(), self.link(""));
+                text
+            }
+        };
+        blocks.extend(argument_tables(&self.own_arguments(), &mut describe));
         for ancestor in self.ancestors() {
             if ancestor.own_arguments().into_iter().any(Arg::is_global_set) {
                 blocks.push(format!("This command also accepts the options of {}.", ancestor.link("")));
@@ -156,12 +172,12 @@ fn command_table(entries: &[Entry<'_>], page: &str) -> Option<String> {
 }
 
 /// Returns a table of the positional arguments, one of the options, and one for each custom heading.
-fn argument_tables(arguments: &[&Arg]) -> Vec<String> {
-    let rows = |is_positional: bool, heading: Option<&str>| -> Vec<[String; 2]> {
+fn argument_tables(arguments: &[&Arg], mut describe: impl FnMut(&Arg) -> String) -> Vec<String> {
+    let mut rows = |is_positional: bool, heading: Option<&str>| -> Vec<[String; 2]> {
         arguments
             .iter()
             .filter(|arg| arg.is_positional() == is_positional && arg.get_help_heading() == heading)
-            .map(|arg| [syntax(arg), description(arg)])
+            .map(|arg| [syntax(arg), describe(arg)])
             .collect()
     };
     let mut blocks = Vec::new();
@@ -232,13 +248,14 @@ fn after_help_block(paragraph: &str) -> Option<String> {
 fn the_generated_docs_describe_every_command() {
     let definition = definition();
     let root = Entry::root(&definition);
-    let mut general = root.section(2);
+    let mut described = Described::new();
+    let mut general = root.section(2, &mut described);
     for group in &GENERAL {
         general.push(format!("## {}", group.heading));
-        general.extend(root.sections_of(group, 3));
+        general.extend(root.sections_of(group, 3, &mut described));
     }
     let mut built_in = Vec::from_iter(command_table(&root.members(&BUILT_IN), ""));
-    built_in.extend(root.sections_of(&BUILT_IN, 2));
+    built_in.extend(root.sections_of(&BUILT_IN, 2, &mut Described::new()));
     for (file, blocks, heading) in [
         (GENERAL_PAGE, general, "\n#### netsplit chain check\n"),
         (BUILT_IN_PAGE, built_in, "\n### netsplit wallet swap offer\n"),
