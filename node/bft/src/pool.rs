@@ -11,7 +11,7 @@ use netsplit_core::{Commit, Hash, Height, ValidatorSet};
 use crate::message::{Proposal, Vote};
 
 /// The key of a vote: its height, round and kind, and the validator's index.
-type Place = (Height, u32, VoteKind, usize);
+type VoteKey = (Height, u32, VoteKind, usize);
 
 #[derive(Debug)]
 struct Entry {
@@ -22,7 +22,7 @@ struct Entry {
 
 #[derive(Debug, Default)]
 pub(crate) struct Pool {
-    votes: BTreeMap<Place, Entry>,
+    votes: BTreeMap<VoteKey, Entry>,
     /// The proposals by height and round. At most two are kept for a round, since the second one already
     /// proves that the proposer equivocates.
     proposals: BTreeMap<(Height, u32), Vec<Proposal>>,

@@ -16,12 +16,12 @@ const MAX_BLOCKS: usize = 512;
 #[derive(Debug)]
 pub(crate) struct Tree {
     config: Config,
-    root: (Hash, Place),
-    blocks: BTreeMap<Hash, (Place, CheckedBlock)>,
+    root: (Hash, BranchState),
+    blocks: BTreeMap<Hash, (BranchState, CheckedBlock)>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Place {
+struct BranchState {
     height: Height,
     time_ms: u64,
     /// The accumulated work of the block's branch, counted from a final block.
@@ -46,7 +46,7 @@ pub(crate) enum Timing {
     Early,
 }
 
-impl Place {
+impl BranchState {
     fn then(self, header: &Header, config: &Config) -> Self {
         let difficulty = work::difficulty(header);
         // The time of the genesis says nothing about the miners.
@@ -64,7 +64,7 @@ impl Place {
 impl Tree {
     pub fn new<S: Store>(chain: &Chain<S>, config: &Config) -> Result<Self, StoreError> {
         let head = chain.head();
-        let mut place = Place {
+        let mut place = BranchState {
             height: 0,
             time_ms: chain.genesis_time_ms(),
             work: 0,
@@ -78,7 +78,7 @@ impl Tree {
         Ok(Self { config: *config, root: (head.id, place), blocks: BTreeMap::new() })
     }
 
-    fn place(&self, id: &Hash) -> Place {
+    fn place(&self, id: &Hash) -> BranchState {
         self.blocks.get(id).map_or(self.root.1, |(place, _)| *place)
     }
 
@@ -105,7 +105,7 @@ impl Tree {
     /// Returns the block whose branch has more work. `first` wins in a tie, and also if the branch of
     /// `second` is not followed yet because of an early block.
     pub fn heavier(&self, first: Hash, second: Hash) -> Hash {
-        let Place { work, held_until_work, .. } = self.place(&second);
+        let BranchState { work, held_until_work, .. } = self.place(&second);
         if work > self.place(&first).work && work >= held_until_work { second } else { first }
     }
 
@@ -140,7 +140,7 @@ impl Tree {
     /// header carries the state root from twice the final depth below its parent. Returns `None` if the block
     /// is unknown, or if its branch is so long that this root is not available.
     pub fn parent<S: Store>(&self, id: &Hash, chain: &Chain<S>) -> Result<Option<Parent>, StoreError> {
-        let Place { height, time_ms, .. } = self.place(id);
+        let BranchState { height, time_ms, .. } = self.place(id);
         let root = chain.state_root(height.saturating_sub(2 * self.config.rules.final_depth))?;
         Ok(root.filter(|_| self.knows(id)).map(|state_root| Parent {
             head: HeadInfo { height, id: *id, time_ms, state_root },

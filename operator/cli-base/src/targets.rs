@@ -31,7 +31,7 @@ pub type Updates<T> = BoxStream<'static, Result<T>>;
 
 /// The kind of a [`Target`], which `--on` selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Place {
+pub enum TargetKind {
     Machine,
     Kubernetes,
 }
@@ -43,7 +43,7 @@ pub trait Target {
     fn place(&self) -> String;
 
     /// Returns whether this target is the machine or Kubernetes.
-    fn kind(&self) -> Place;
+    fn kind(&self) -> TargetKind;
 
     /// Returns the start of a command line for this target, for use in hints. It includes the options that
     /// select the target, because the same name may refer to a different testnet elsewhere.

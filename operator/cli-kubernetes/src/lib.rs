@@ -53,7 +53,7 @@ use netsplit_backend_kubernetes::{Sources, TESTNET_LABEL};
 use netsplit_chain_api::{ArtifactsError, Catalog};
 use netsplit_cli_base::{
     shutdown::Interrupt,
-    targets::{DoctorEntry, Found, Launched, LogEntry, Logged, Place, Target, Updates, runs_already},
+    targets::{DoctorEntry, Found, Launched, LogEntry, Logged, Target, TargetKind, Updates, runs_already},
 };
 use netsplit_controller::object_size;
 use netsplit_host::Usage;
@@ -105,8 +105,8 @@ impl Kubernetes {
 
 #[async_trait(?Send)]
 impl Target for Kubernetes {
-    fn kind(&self) -> Place {
-        Place::Kubernetes
+    fn kind(&self) -> TargetKind {
+        TargetKind::Kubernetes
     }
 
     fn place(&self) -> String {
@@ -265,7 +265,7 @@ pub fn kubernetes_error(testnet: &Testnet, catalog: Catalog) -> Option<String> {
 /// Rejects a chain that has errors or cannot run in pods, and files that are too large.
 fn check_chain(testnet: &Testnet, catalog: Catalog) -> Result<()> {
     let name = &testnet.name;
-    netsplit_spec::fits(netsplit_spec::Place::Pods, testnet, None)
+    netsplit_spec::fits(netsplit_spec::Runtime::Pods, testnet, None)
         .map_err(|problems| Usage(problems.to_string()))?;
     let usage = |mistake: ArtifactsError| Usage(mistake.to_string());
     let plan = plan_testnet(testnet);

@@ -41,7 +41,7 @@ pub async fn begin(
     let experiment = &requested.experiment;
     // Validate here, because the operator's errors could not name a line of the file.
     netsplit_spec::validate(experiment, testnet).map_err(|problems| Usage(problems.to_string()))?;
-    netsplit_spec::fits(netsplit_spec::Place::Pods, testnet, Some(experiment))
+    netsplit_spec::fits(netsplit_spec::Runtime::Pods, testnet, Some(experiment))
         .map_err(|problems| Usage(problems.to_string()))?;
     operator::ensure(cluster).await?;
     delete_finished(cluster, &experiment.name).await?;

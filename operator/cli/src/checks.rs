@@ -11,7 +11,7 @@ use netsplit_backend_local::is_program;
 use netsplit_chain_api::{Connector, Network};
 use netsplit_spec::{Expectation, Experiment, Origin, Problem, Testnet, checks::Script};
 
-use crate::{cli::Place, images::choice, problem::Usage};
+use crate::{cli::TargetKind, images::choice, problem::Usage};
 
 /// Returns whether the experiment has anything for [`problems`] to check.
 pub fn are_needed(experiment: &Experiment) -> bool {
@@ -22,13 +22,13 @@ pub fn are_needed(experiment: &Experiment) -> bool {
 
 /// Checks an experiment that is about to run. Fails with all [`problems`] of the experiment and of the
 /// testnet's `loadScript`, or if the program of an upgrade is missing.
-pub fn ensure(experiment: &Experiment, testnet: &Testnet, place: Place) -> Result<(), Usage> {
+pub fn ensure(experiment: &Experiment, testnet: &Testnet, place: TargetKind) -> Result<(), Usage> {
     let all = problems(experiment, testnet, place).into_iter().chain(load_script_problem(testnet, place));
     let lines: Vec<String> = all.map(|problem| problem.to_string()).collect();
     if !lines.is_empty() {
         return Err(Usage(lines.join("\n")));
     }
-    if matches!(place, Place::Machine) {
+    if matches!(place, TargetKind::Machine) {
         netsplit_supervisor::upgrades::validate(experiment, testnet)
             .map_err(|error| Usage(format!("{error:#}")))?;
     }
@@ -36,7 +36,7 @@ pub fn ensure(experiment: &Experiment, testnet: &Testnet, place: Place) -> Resul
 }
 
 /// Returns the problems that an experiment would have on this testnet, in this place.
-pub fn problems(experiment: &Experiment, testnet: &Testnet, place: Place) -> Vec<Problem> {
+pub fn problems(experiment: &Experiment, testnet: &Testnet, place: TargetKind) -> Vec<Problem> {
     let inspector = std::cell::LazyCell::new(|| {
         let plan = netsplit_plan::plan_testnet(testnet);
         let nowhere: Connector = Arc::new(|| Box::pin(async { Err(io::ErrorKind::NotConnected.into()) }));
@@ -68,22 +68,22 @@ pub fn problems(experiment: &Experiment, testnet: &Testnet, place: Place) -> Vec
     if let Err(unfit) = netsplit_spec::fits(runs_in(testnet, place), testnet, Some(experiment)) {
         problems.extend(unfit.iter().cloned());
     }
-    if place == Place::Machine {
+    if place == TargetKind::Machine {
         problems.extend(choice::replaced_upgrades(experiment, testnet));
     }
     problems
 }
 
 /// Returns the environment whose rules apply to a testnet's programs and images.
-pub fn runs_in(testnet: &Testnet, place: Place) -> netsplit_spec::Place {
+pub fn runs_in(testnet: &Testnet, place: TargetKind) -> netsplit_spec::Runtime {
     match place {
-        Place::Machine => netsplit_spec::Place::local(testnet),
-        Place::Kubernetes => netsplit_spec::Place::Pods,
+        TargetKind::Machine => netsplit_spec::Runtime::local(testnet),
+        TargetKind::Kubernetes => netsplit_spec::Runtime::Pods,
     }
 }
 
 /// Returns the problem with a testnet's `loadScript`, if it has one.
-pub fn load_script_problem(testnet: &Testnet, place: Place) -> Option<Problem> {
+pub fn load_script_problem(testnet: &Testnet, place: TargetKind) -> Option<Problem> {
     let mistake =
         script_error("loadScript", testnet.load_script.as_ref()?, testnet.folder.as_deref(), place)?;
     Some(mistake.at(&testnet.origin, &format!("Testnet/{}", testnet.name), "spec"))
@@ -100,8 +100,13 @@ impl FieldError {
     }
 }
 
-fn script_error(field: &str, script: &Script, folder: Option<&Path>, place: Place) -> Option<FieldError> {
-    if matches!(place, Place::Kubernetes) {
+fn script_error(
+    field: &str,
+    script: &Script,
+    folder: Option<&Path>,
+    place: TargetKind,
+) -> Option<FieldError> {
+    if matches!(place, TargetKind::Kubernetes) {
         let message =
             "on Kubernetes the script runs in a pod, and needs an `image` that has its program".to_owned();
         return script.image.is_none().then(|| FieldError { field: field.to_owned(), message });

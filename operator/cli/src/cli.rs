@@ -20,7 +20,7 @@ use netsplit_builtin_cli::{files::FilesArgs, stake::StakeArgs, wallet::WalletArg
 
 pub use self::{documents::*, faults::*, images::*, lifecycle::*, looking::*, nodes::*, searches::*};
 use crate::processes::Process;
-pub use crate::targets::Place;
+pub use crate::targets::TargetKind;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -50,7 +50,7 @@ impl Cli {
 pub struct PlaceArgs {
     /// Where to run testnets: on this machine, or in the cluster of the kubeconfig's current context
     #[arg(long, global = true, value_name = "PLACE", default_value = "machine")]
-    pub on: Place,
+    pub on: TargetKind,
     /// The namespace to use with `--on kubernetes` [default: the one in the kubeconfig]
     #[arg(long, global = true, value_name = "NAME")]
     pub namespace: Option<String>,

@@ -21,7 +21,7 @@ use netsplit_host::{
 use netsplit_images::Cache;
 use netsplit_plan::plan_testnet;
 use netsplit_proto::control::Testnet as State;
-use netsplit_spec::{Experiment, Place, Testnet};
+use netsplit_spec::{Experiment, Runtime, Testnet};
 use netsplit_supervisor::images::{Pins, Recipe, demands};
 
 use crate::problem::Usage;
@@ -133,7 +133,7 @@ pub async fn ensure_unchanged(state: &State, testnet: &Testnet, experiment: &Exp
 }
 
 fn list_demands(testnet: &Testnet, need: Need<'_>) -> Result<Vec<demands::Demand>> {
-    netsplit_spec::fits(Place::Images, testnet, None)?;
+    netsplit_spec::fits(Runtime::Images, testnet, None)?;
     ensure_overlays_exist(testnet)?;
     let plan = plan_testnet(testnet);
     let chain = crate::chains::of(&plan)?;

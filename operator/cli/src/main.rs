@@ -51,7 +51,7 @@ use netsplit_cli_base::{output, shutdown, targets, units};
 use netsplit_cli_kubernetes::{AppliedChains, Kubernetes};
 
 use crate::{
-    cli::{ChainCommand, Cli, Command, Offline, OnTarget, Place, PlaceArgs},
+    cli::{ChainCommand, Cli, Command, Offline, OnTarget, PlaceArgs, TargetKind},
     local::Local,
     problem::Usage,
     targets::Target,
@@ -121,7 +121,7 @@ fn dispatch(Cli { place, command }: Cli) -> Result<ExitCode> {
                 prepare(&place, true)?;
                 // A dry run must work without a cluster, so it does not look for a running testnet there.
                 let local = Local::default();
-                let target = matches!(place.on, Place::Machine).then_some(&local as &dyn Target);
+                let target = matches!(place.on, TargetKind::Machine).then_some(&local as &dyn Target);
                 return runtime()?.block_on(commands::dry_run::run(target, args)).map(|()| ExitCode::SUCCESS);
             }
             prepare(&place, false)?;
@@ -134,7 +134,7 @@ fn dispatch(Cli { place, command }: Cli) -> Result<ExitCode> {
 fn prepare(place: &PlaceArgs, is_dry_run: bool) -> Result<()> {
     shutdown::listen_as_first_process()?;
     images::choice::configure(place)?;
-    if place.on == Place::Kubernetes {
+    if place.on == TargetKind::Kubernetes {
         documents::use_applied_chains(AppliedChains::new(place.namespace.clone(), chains::of, is_dry_run));
     }
     Ok(())
@@ -156,15 +156,17 @@ fn offline(place: &PlaceArgs, command: Offline) -> Result<ExitCode> {
 
 async fn connect(place: &PlaceArgs) -> Result<Box<dyn Target>> {
     Ok(match (place.on, &place.namespace) {
-        (Place::Machine, Some(_)) => {
+        (TargetKind::Machine, Some(_)) => {
             return Err(Usage("--namespace is for --on kubernetes".to_owned()).into());
         }
-        (Place::Machine, None) => {
+        (TargetKind::Machine, None) => {
             // Check the lease here, because the supervisor could report a malformed value only in its log.
             netsplit_supervisor::lease::here()?;
             Box::new(Local::default())
         }
-        (Place::Kubernetes, namespace) => Box::new(Kubernetes::connect(namespace.clone(), chains::of).await?),
+        (TargetKind::Kubernetes, namespace) => {
+            Box::new(Kubernetes::connect(namespace.clone(), chains::of).await?)
+        }
     })
 }
 

@@ -10,7 +10,7 @@ use netsplit_host::{
     disk,
     paths::{self, TestnetDir},
 };
-use netsplit_spec::{Place, Testnet};
+use netsplit_spec::{Runtime, Testnet};
 use netsplit_supervisor::programs;
 
 use crate::problem::Usage;
@@ -27,7 +27,7 @@ pub fn check(testnet: &Testnet) -> Result<(), Usage> {
     // Create the state directory before checking it, so that a new one gets the owner of its parent
     // directory.
     let state_is_ours = paths::make_root().and_then(|root| disk::writable(&root));
-    let script = crate::checks::load_script_problem(testnet, crate::cli::Place::Machine)
+    let script = crate::checks::load_script_problem(testnet, crate::cli::TargetKind::Machine)
         .map_or(Ok(()), |problem| Err(anyhow::anyhow!("{problem}")));
     let checks = [programs(testnet), script, state_is_ours, room(state, nodes)];
     let problems: Vec<String> =
@@ -45,7 +45,7 @@ fn programs(testnet: &Testnet) -> Result<()> {
         return Ok(());
     }
     let config = LocalConfig::new(".".into()).context("cannot find netsplit's own executable")?;
-    netsplit_spec::fits(Place::OneMachine, testnet, None)?;
+    netsplit_spec::fits(Runtime::OneMachine, testnet, None)?;
     let wanted = crate::chains::programs(testnet)?;
     wanted.iter().try_for_each(|program| {
         let found = programs::find_and_try(program, &config).map(drop);

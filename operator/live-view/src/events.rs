@@ -11,7 +11,7 @@ use netsplit_plan::experiment::{Phase, PowerLoss, TimelineKind};
 
 use crate::{
     read::short_list,
-    snapshot::{Chain, Event, Fault, Health, Node, NodeState, Place, Tone},
+    snapshot::{Chain, Event, Fault, Health, Node, NodeLayout, NodeState, Tone},
 };
 
 const EVENTS_KEPT: usize = 60;
@@ -34,7 +34,7 @@ pub(crate) struct EventLog {
 type News = Vec<(Tone, String)>;
 
 impl EventLog {
-    pub fn see(&mut self, layout: &[Place], now: Observation) {
+    pub fn see(&mut self, layout: &[NodeLayout], now: Observation) {
         let last = &self.last;
         let news = [
             of_faults(&last.faults, &now.faults),
@@ -76,7 +76,7 @@ fn of_power_losses(last: &[Arc<PowerLoss>], now: &[Arc<PowerLoss>]) -> News {
 }
 
 /// Returns the events for the nodes whose state has changed. Nodes that change together share one event.
-fn of_nodes(layout: &[Place], last: &[Node], now: &[Node]) -> News {
+fn of_nodes(layout: &[NodeLayout], last: &[Node], now: &[Node]) -> News {
     let mut changed: BTreeMap<&str, (Tone, Vec<String>)> = BTreeMap::new();
     for ((place, old), node) in layout.iter().zip(last).zip(now) {
         let (word, tone) = match node.state {
@@ -152,8 +152,8 @@ mod tests {
 
     #[test]
     fn a_hundred_nodes_that_go_down_are_one_event_and_the_log_is_bounded() {
-        let layout: Vec<Place> =
-            (0..100).map(|n| Place { name: format!("n-{n}"), ..Place::default() }).collect();
+        let layout: Vec<NodeLayout> =
+            (0..100).map(|n| NodeLayout { name: format!("n-{n}"), ..NodeLayout::default() }).collect();
         let all = |state| Observation {
             nodes: vec![Node { state, ..Node::default() }; 100],
             ..Observation::default()

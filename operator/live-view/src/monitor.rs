@@ -12,7 +12,7 @@ use tokio::{
 use crate::{
     events::{EventLog, Observation},
     read,
-    snapshot::{Chain, HeldFile, Place, Snapshot, Usage},
+    snapshot::{Chain, HeldFile, NodeLayout, Snapshot, Usage},
     usage::{self, Sample},
 };
 
@@ -30,7 +30,7 @@ const LAST_SNAPSHOT: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct Monitor {
     pub session: Arc<Session>,
-    layout: Vec<Place>,
+    layout: Vec<NodeLayout>,
     log: watch::Receiver<EventLog>,
     usage: watch::Receiver<Vec<Option<Usage>>>,
     files: watch::Receiver<Vec<HeldFile>>,
@@ -111,7 +111,7 @@ impl Monitor {
     }
 }
 
-async fn record_events(session: Arc<Session>, layout: Vec<Place>, log: watch::Sender<EventLog>) {
+async fn record_events(session: Arc<Session>, layout: Vec<NodeLayout>, log: watch::Sender<EventLog>) {
     loop {
         let observation = Observation {
             nodes: read::nodes(&session).await,

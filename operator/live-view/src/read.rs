@@ -10,8 +10,8 @@ use netsplit_plan::{Effect, PlannedFault, PlannedNode, TestnetPlan, experiment a
 
 use crate::branches;
 use crate::snapshot::{
-    Block, Branch, Chain, Expectation, Experiment, Fault, Health, LinkSet, Links, Node, NodeState, Outcome,
-    Place, Quality, Span, Verdict,
+    Block, Branch, Chain, Expectation, Experiment, Fault, Health, LinkSet, Links, Node, NodeLayout,
+    NodeState, Outcome, Quality, Span, Verdict,
 };
 
 const BLOCKS_SHOWN: usize = 12;
@@ -21,11 +21,11 @@ const STALL_MARGIN: Duration = Duration::from_secs(3);
 /// The maximum number of nodes that a sentence names. The rest are only counted.
 const NAMED: usize = 3;
 
-pub(crate) fn layout(plan: &TestnetPlan) -> Vec<Place> {
+pub(crate) fn layout(plan: &TestnetPlan) -> Vec<NodeLayout> {
     let mut zones = HashMap::new();
     let place = |node: &PlannedNode| {
         let next = zones.len();
-        Place {
+        NodeLayout {
             name: node.name.clone(),
             group: node.group.clone(),
             role: node.role.as_str().to_owned(),
@@ -38,7 +38,7 @@ pub(crate) fn layout(plan: &TestnetPlan) -> Vec<Place> {
 }
 
 /// Adds the currently connected peers to the layout as neighbours, if the testnet uses discovery.
-pub(crate) fn with_sessions(session: &Session, mut layout: Vec<Place>) -> Vec<Place> {
+pub(crate) fn with_sessions(session: &Session, mut layout: Vec<NodeLayout>) -> Vec<NodeLayout> {
     if session.plan.discovery.is_none() {
         return layout;
     }
@@ -49,7 +49,7 @@ pub(crate) fn with_sessions(session: &Session, mut layout: Vec<Place>) -> Vec<Pl
     layout
 }
 
-pub(crate) fn base(session: &Session, layout: &[Place]) -> Vec<Vec<Quality>> {
+pub(crate) fn base(session: &Session, layout: &[NodeLayout]) -> Vec<Vec<Quality>> {
     let book = session.faults.book();
     let firsts: Vec<usize> =
         (0..layout.len()).map_while(|zone| layout.iter().position(|place| place.zone == zone)).collect();

@@ -19,7 +19,7 @@ pub struct Snapshot {
     /// Whether the chain's blocks and accounts can be looked up.
     #[serde(default)]
     pub has_explorer: bool,
-    pub layout: Vec<Place>,
+    pub layout: Vec<NodeLayout>,
     pub chain: Chain,
     pub nodes: Vec<Node>,
     /// The resource usage of each node, or `None` until the node has answered twice in a row.
@@ -27,7 +27,7 @@ pub struct Snapshot {
     /// The shared files of the nodes that answer.
     #[serde(default)]
     pub files: Vec<HeldFile>,
-    /// The quality of the links without faults, from each [zone](Place::zone) to each zone.
+    /// The quality of the links without faults, from each [zone](NodeLayout::zone) to each zone.
     pub base: Vec<Vec<Quality>>,
     pub links: Links,
     /// The active faults.
@@ -48,7 +48,7 @@ pub struct HeldFile {
 
 /// What the spec says about a node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Place {
+pub struct NodeLayout {
     pub name: String,
     pub group: String,
     pub role: String,

@@ -85,7 +85,7 @@ pub use background::{BackgroundCall, BackgroundRequest};
 pub use capabilities::{Capabilities, Feature};
 pub use chain_checks::{ChainCheck, NamedCheck};
 pub use check::experiment::LONGEST_WATCH;
-pub use check::{CommandError, MAX_VALIDATORS, Place, Standing, fits, select, split_command};
+pub use check::{CommandError, MAX_VALIDATORS, Runtime, Standing, fits, select, split_command};
 pub use consensus::{Consensus, Timeouts};
 pub use crash_point::{CallKind, CrashPhase, CrashPoint};
 pub use declaration::Declaration;

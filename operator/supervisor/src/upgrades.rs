@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result};
 use netsplit_backend_local::LocalConfig;
 use netsplit_chain_api::{Program, launch::is_own_file};
 use netsplit_plan::plan_testnet;
-use netsplit_spec::{Experiment, FaultKind, Place, Testnet, ValidExperiment};
+use netsplit_spec::{Experiment, FaultKind, Runtime, Testnet, ValidExperiment};
 
 use crate::programs;
 
@@ -12,7 +12,7 @@ use crate::programs;
 /// resolved to its path. In images, the program is looked up when it starts, and an `image` overrides it.
 pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExperiment> {
     let mut valid = netsplit_spec::validate(experiment, testnet)?;
-    netsplit_spec::fits(Place::local(testnet), testnet, Some(experiment))?;
+    netsplit_spec::fits(Runtime::local(testnet), testnet, Some(experiment))?;
     if experiment.upgrades().next().is_none() {
         return Ok(valid);
     }

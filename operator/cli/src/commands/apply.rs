@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     checks,
-    cli::Place,
+    cli::TargetKind,
     images::{self, choice},
     problem::Usage,
     shutdown::Interrupt,
@@ -139,7 +139,7 @@ async fn make_ready(
 ) -> Result<Found> {
     let current = found.handle.current_spec().await?;
     definition.map_or(Ok(()), |definition| definition.ensure_matches(&current, &target.command()))?;
-    if target.kind() == Place::Machine {
+    if target.kind() == TargetKind::Machine {
         choice::ensure_same(&current)?;
     }
     let given = definition.filter(|definition| definition.is_given).map(|definition| &definition.described);
@@ -171,7 +171,7 @@ pub async fn ensure_same_software(
     experiment: &Experiment,
 ) -> Result<()> {
     rebuilt::ensure_programs_unchanged(experiment, testnet, &found.state.nodes)?;
-    if target.kind() == Place::Machine && !testnet.in_images {
+    if target.kind() == TargetKind::Machine && !testnet.in_images {
         rebuilt::ensure_same_lookup(found.name(), testnet)?;
     }
     images::ensure_unchanged(&found.state, testnet, experiment).await
@@ -180,7 +180,7 @@ pub async fn ensure_same_software(
 /// Fails if a testnet on this machine runs the host's programs although this command would use its images, or the
 /// other way round.
 pub async fn ensure_same_images(target: &dyn Target, found: &Found) -> Result<()> {
-    if target.kind() == Place::Machine {
+    if target.kind() == TargetKind::Machine {
         choice::ensure_same(&found.handle.current_spec().await?)?;
     }
     Ok(())
@@ -189,7 +189,9 @@ pub async fn ensure_same_images(target: &dyn Target, found: &Found) -> Result<()
 /// Fails if a launch would replace a failed testnet on Kubernetes, which may be another user's and have data. On
 /// this machine, a run takes another name instead.
 pub async fn ensure_no_namesake(target: &dyn Target, name: &str) -> Result<()> {
-    if target.kind() == Place::Kubernetes && target.get(name).await?.is_some_and(|found| !found.is_alive()) {
+    if target.kind() == TargetKind::Kubernetes
+        && target.get(name).await?.is_some_and(|found| !found.is_alive())
+    {
         return Err(Usage(format!(
             "testnet `{name}` exists {}, and has failed: `{} down -t {name}` deletes it with its data. To leave it \
              alone, give your testnet another name",

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     checks,
-    cli::{Place, SweepArgs},
+    cli::{SweepArgs, TargetKind},
     images::{self, Need, choice},
     output,
     problem::Usage,
@@ -66,7 +66,7 @@ struct Variant {
 }
 
 impl Variant {
-    fn at(args: &SweepArgs, value: u64, place: Place) -> Result<Self> {
+    fn at(args: &SweepArgs, value: u64, place: TargetKind) -> Result<Self> {
         let assignment = format!("{}={}", args.vary.path, args.vary.text(value));
         let read = || {
             let varied = assignment.parse::<Override>().map_err(|error| Usage(error.to_string()))?;

@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::{
-    cli::{Place, ValidateArgs},
+    cli::{TargetKind, ValidateArgs},
     documents::{self, of_file},
     folders,
     images::choice,
@@ -29,7 +29,7 @@ struct Checked {
     problems: Vec<Problem>,
 }
 
-pub fn run(args: &ValidateArgs, place: Place) -> Result<()> {
+pub fn run(args: &ValidateArgs, place: TargetKind) -> Result<()> {
     let set = args.set.overrides();
     let folders::Expanded { files, problems } = folders::expand(&args.files);
     if !problems.is_empty() {
@@ -91,7 +91,7 @@ fn read(path: &Path, set: &Overrides) -> Read {
     documents::check_at(&text, path, set)
 }
 
-fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Overrides) -> Checked {
+fn check(path: &Path, read: &Read, given: &[&Document], place: TargetKind, set: &Overrides) -> Checked {
     let mut checked = Checked { file: documents::name(path), documents: Vec::new(), problems: Vec::new() };
     let own = match read {
         Ok(own) => own,
@@ -101,7 +101,7 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
         match document {
             Document::Testnet(testnet) => {
                 let name = format!("Testnet/{}", testnet.name);
-                let is_for_a_cluster = matches!(place, Place::Kubernetes);
+                let is_for_a_cluster = matches!(place, TargetKind::Kubernetes);
                 let refusal = chain_error(testnet).or_else(|| {
                     is_for_a_cluster.then(|| kubernetes_error(testnet, crate::chains::of)).flatten()
                 });
@@ -153,7 +153,7 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
 
 /// Returns why `--images`, its images or an `overlay` rule a testnet out. Its other programs are checked with its
 /// experiments.
-fn placement_problems(path: &Path, testnet: &Testnet, place: Place) -> Vec<Problem> {
+fn placement_problems(path: &Path, testnet: &Testnet, place: TargetKind) -> Vec<Problem> {
     let has_overlay = testnet.nodes.iter().any(|group| !group.software.overlay.is_empty());
     match choice::for_new(testnet.clone(), place) {
         Err(Usage(why)) => vec![of_file(path, why)],
@@ -165,7 +165,7 @@ fn placement_problems(path: &Path, testnet: &Testnet, place: Place) -> Vec<Probl
     }
 }
 
-fn experiment_problems(experiment: &Experiment, testnet: &Testnet, place: Place) -> Vec<Problem> {
+fn experiment_problems(experiment: &Experiment, testnet: &Testnet, place: TargetKind) -> Vec<Problem> {
     // A refusal is reported with the testnet.
     let decided = choice::for_new(testnet.clone(), place);
     crate::checks::problems(experiment, decided.as_ref().unwrap_or(testnet), place)
@@ -182,7 +182,7 @@ fn against_its_testnet<'a>(
     path: &Path,
     experiment: &Experiment,
     mut known: impl Iterator<Item = &'a Document>,
-    place: Place,
+    place: TargetKind,
     set: &Overrides,
 ) -> Vec<Problem> {
     let name = &experiment.testnet;

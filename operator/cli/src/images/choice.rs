@@ -10,7 +10,7 @@ use netsplit_spec::{Experiment, NodeGroup, Problem, Sidecar, Testnet};
 
 use crate::{
     chains,
-    cli::{ImageMode, Place, PlaceArgs},
+    cli::{ImageMode, PlaceArgs, TargetKind},
     problem::Usage,
 };
 
@@ -42,12 +42,12 @@ impl Requested {
 pub fn configure(place: &PlaceArgs) -> Result<(), Usage> {
     let variable = std::env::var(VARIABLE).ok().filter(|value| !value.is_empty());
     let mode = match (place.on, place.images, variable) {
-        (Place::Kubernetes, Some(ImageMode::Never), _) => {
+        (TargetKind::Kubernetes, Some(ImageMode::Never), _) => {
             return Err(Usage("--images never is for --on machine: pods always run their images".to_owned()));
         }
-        (Place::Kubernetes, ..) | (Place::Machine, None, None) => ImageMode::Auto,
-        (Place::Machine, Some(mode), _) => mode,
-        (Place::Machine, None, Some(value)) => ImageMode::from_str(&value, false)
+        (TargetKind::Kubernetes, ..) | (TargetKind::Machine, None, None) => ImageMode::Auto,
+        (TargetKind::Machine, Some(mode), _) => mode,
+        (TargetKind::Machine, None, Some(value)) => ImageMode::from_str(&value, false)
             .map_err(|_| Usage(format!("{VARIABLE} is `{value}`: write auto, always or never")))?,
     };
     REQUESTED.get_or_init(|| Requested { mode, is_option: place.images.is_some() });
@@ -59,8 +59,8 @@ fn requested() -> Requested {
 }
 
 /// Decides for a new testnet.
-pub fn for_new(mut testnet: Testnet, place: Place) -> Result<Testnet, Usage> {
-    if place == Place::Machine {
+pub fn for_new(mut testnet: Testnet, place: TargetKind) -> Result<Testnet, Usage> {
+    if place == TargetKind::Machine {
         testnet.in_images = decide(requested().mode, &testnet)?;
     }
     Ok(testnet)
@@ -202,9 +202,9 @@ fn warning(testnet: &Testnet) -> Option<String> {
 }
 
 /// Returns the testnet's [`warning`] for a report. It also prints it, unless this command has printed one.
-pub fn warn(testnet: &Testnet, place: Place) -> Option<String> {
+pub fn warn(testnet: &Testnet, place: TargetKind) -> Option<String> {
     static PRINTED: Once = Once::new();
-    let warning = (place == Place::Machine).then(|| warning(testnet))??;
+    let warning = (place == TargetKind::Machine).then(|| warning(testnet))??;
     PRINTED.call_once(|| eprintln!("warning: {warning}"));
     Some(warning)
 }

@@ -29,7 +29,7 @@ use super::{
     down, updates,
 };
 use crate::{
-    cli::Place,
+    cli::TargetKind,
     images::{self, Need, choice, needed},
     preflight,
     problem::Usage,
@@ -78,7 +78,7 @@ pub async fn up(wanted: &Testnet, own: bool, fresh: bool, observe: Observe) -> R
         let expected = stopped_spec(&wanted.name).filter(|_| !fresh);
         let testnet = match &expected {
             Some(kept) => resumed(wanted, kept)?,
-            None => choice::for_new(wanted.clone(), Place::Machine)?,
+            None => choice::for_new(wanted.clone(), TargetKind::Machine)?,
         };
         check(&testnet).await?;
         let dir = TestnetDir::of(&testnet.name)?;
@@ -228,7 +228,7 @@ impl Start {
     /// Prints a warning if the testnet names images that it will not use.
     #[must_use]
     pub fn with_warning(self) -> Self {
-        choice::warn(&self.testnet, Place::Machine);
+        choice::warn(&self.testnet, TargetKind::Machine);
         self
     }
 

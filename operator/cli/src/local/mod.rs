@@ -59,8 +59,8 @@ pub struct Local {
 
 #[async_trait(?Send)]
 impl Target for Local {
-    fn kind(&self) -> crate::cli::Place {
-        crate::cli::Place::Machine
+    fn kind(&self) -> crate::cli::TargetKind {
+        crate::cli::TargetKind::Machine
     }
 
     fn place(&self) -> String {
@@ -237,7 +237,7 @@ impl Supervised {
         );
         // An image that cannot be used must not cost the user a running testnet.
         let resumed = launch::resumed(wanted, &self.current_spec().await?)?;
-        netsplit_spec::fits(netsplit_spec::Place::local(&resumed), &resumed, None)
+        netsplit_spec::fits(netsplit_spec::Runtime::local(&resumed), &resumed, None)
             .map_err(|problems| Usage(problems.to_string()))?;
         images::prepare_resume(&self.dir, &resumed).await?;
         eprintln!("restarting testnet `{name}` with its data");

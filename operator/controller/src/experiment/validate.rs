@@ -10,7 +10,7 @@ use kube::{
 use netsplit_backend_kubernetes::KubernetesBackend;
 use netsplit_engine::Session;
 use netsplit_spec::{
-    Expectation, Place, ValidExperiment,
+    Expectation, Runtime, ValidExperiment,
     crd::{Experiment, ExperimentStatus, SecretFields, SecretRef, SecretValues, with_references},
 };
 
@@ -73,7 +73,7 @@ pub fn validate(
     let (spec, written) =
         with_references(&spec, &SecretFields::of(&session.spec), refer).map_err(unwritable)?;
     let secrets = (SecretRef::all_in(&spec).map_err(unwritable)?, written);
-    let mut valid = match netsplit_spec::fits(Place::Pods, &session.spec, Some(&spec))
+    let mut valid = match netsplit_spec::fits(Runtime::Pods, &session.spec, Some(&spec))
         .and_then(|()| netsplit_spec::validate(&spec, &session.spec))
     {
         Ok(valid) if is_manual(experiment) => valid.into_manual(),

@@ -10,7 +10,7 @@ use netsplit_chain_api::{AdminPlace, ArtifactFile, CeremonyJob, Chain, NodeHost,
 use netsplit_engine::{family, for_backend};
 use netsplit_links::{Family, PeerPorts};
 use netsplit_plan::{Genesis, TestnetPlan, plan_testnet};
-use netsplit_spec::{Interpose, NodeGroup, Place, Role, Testnet};
+use netsplit_spec::{Interpose, NodeGroup, Role, Runtime, Testnet};
 
 use super::{file_budget::FileBudget, validate::Valid};
 use crate::context::Context;
@@ -110,7 +110,7 @@ fn build_now(
     context: &Context,
 ) -> Result<Built, String> {
     let sentences = |problems| super::validate::sentences(&problems).join("; ");
-    netsplit_spec::fits(Place::Pods, &valid.spec, None).map_err(sentences)?;
+    netsplit_spec::fits(Runtime::Pods, &valid.spec, None).map_err(sentences)?;
     let plan = TestnetPlan { genesis, ..plan_testnet(resolved).in_pods() };
     let chain = (context.catalog)(&plan).map_err(|error| error.to_string())?;
     let mut budget = FileBudget::new(&plan, &*chain, context.args.memory_limit, &context.large_files)?;

@@ -25,7 +25,7 @@ const SCRIPT_WITHIN: Duration = Duration::from_mins(1);
 const PATTERN_BYTES: usize = 2 << 20;
 
 /// A check's position in its experiment, with the context that is needed to validate it.
-pub(super) struct Place<'a> {
+pub(super) struct CheckInContext<'a> {
     /// The path of the check, such as `spec.expect[0].log`.
     pub path: &'a str,
     pub draft: &'a ExpectDraft,
@@ -34,7 +34,7 @@ pub(super) struct Place<'a> {
     pub context: Option<&'a TestnetContext<'a>>,
 }
 
-impl Place<'_> {
+impl CheckInContext<'_> {
     /// Validates the check. If it names a fault, the result has a check for each occurrence of that fault.
     pub fn check(&self, report: &mut Report) -> Option<Vec<ValidCheck>> {
         let one = match self.draft.check.as_ref()? {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::custom_expectations::{Place, implied_checks, order_of_scripts};
+use super::custom_expectations::{CheckInContext, implied_checks, order_of_scripts};
 use super::repeats::{self, Occurrence, Resolver};
 use super::{NodeSelector, NodeTable, crash_point, fault, label};
 use crate::attack::Attack;
@@ -367,7 +367,8 @@ fn expectation_of(
             Some(faults.into_iter().map(|fault| ValidExpectation::Recover { within, fault }).collect())
         }
         _ => {
-            let checks = Place { path: &path, draft, experiment, occurrences, context }.check(report)?;
+            let checks =
+                CheckInContext { path: &path, draft, experiment, occurrences, context }.check(report)?;
             Some(checks.into_iter().map(ValidExpectation::Check).collect())
         }
     }

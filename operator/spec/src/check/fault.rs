@@ -26,10 +26,10 @@ const DELAYS: (Duration, Duration) = (Duration::from_millis(10), Duration::from_
 const STEPS_TO_PLACE: usize = 6;
 
 /// The side of a partition that each node is on, indexed by node.
-type Placed<'a> = [Option<Place<'a>>];
+type Assignments<'a> = [Option<Assignment<'a>>];
 
 #[derive(Clone, Copy)]
-struct Place<'a> {
+struct Assignment<'a> {
     side: usize,
     /// The selector that named the node.
     by: &'a str,
@@ -408,14 +408,14 @@ fn place<'a>(
     found: &[NodeIndex],
     side: usize,
     selector: &'a str,
-    placed: &mut Placed<'a>,
+    placed: &mut Assignments<'a>,
     table: &NodeTable,
 ) -> Option<String> {
     let mut message = None;
     for node in found {
         match placed[*node] {
-            None => placed[*node] = Some(Place { side, by: selector }),
-            Some(Place { side: first, by }) if message.is_none() => {
+            None => placed[*node] = Some(Assignment { side, by: selector }),
+            Some(Assignment { side: first, by }) if message.is_none() => {
                 let name = table.name(*node);
                 let how = if by == name { String::new() } else { format!(", as part of `{by}`") };
                 message = Some(format!("`{name}` is on side {first} already{how}"));
@@ -433,7 +433,7 @@ fn join(
     rest: &Rest,
     others: &[NodeIndex],
     sides: &mut Vec<Vec<NodeIndex>>,
-    placed: &Placed<'_>,
+    placed: &Assignments<'_>,
     table: &NodeTable,
 ) {
     let path = format!("{path}.rest");
@@ -464,7 +464,7 @@ fn join(
 }
 
 /// Returns the side that all nodes of a selector are on.
-fn side_of(word: &str, placed: &Placed<'_>, table: &NodeTable) -> Result<usize, String> {
+fn side_of(word: &str, placed: &Assignments<'_>, table: &NodeTable) -> Result<usize, String> {
     let nodes = table.find(word).map_err(|message| {
         let near = suggest::nearest(word, ["bridge", "isolate"]);
         near.map_or(message, |near| format!("unknown side `{}`, did you mean `{near}`?", clip(word)))

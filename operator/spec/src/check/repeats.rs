@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::experiment::{LATEST_START, MAX_FAULTS, TestnetContext};
-use super::trigger::{Place, Start};
+use super::trigger::{FaultInContext, Start};
 use super::{NodeSelector, crash_point, fault};
 use crate::FaultId;
 use crate::crash_point::CrashPhase;
@@ -150,7 +150,7 @@ pub(super) fn occurrences(
     for (n, fault) in draft.faults.iter().enumerate() {
         let path = format!("spec.faults[{n}]");
         let Start { trigger, line, estimate } =
-            Place { draft, fault: n, ids, earlier: &all, context }.start(report);
+            FaultInContext { draft, fault: n, ids, earlier: &all, context }.start(report);
         let at = fault.at.map(|at| at.max(estimate));
         let first =
             Occurrence { fault: n, id: ids[n].clone(), at, trigger, line, node: None, is_lead_in: false };

@@ -23,7 +23,7 @@ pub(super) struct Start {
 }
 
 /// A fault's position in its experiment, with the context that is needed to validate its trigger.
-pub(super) struct Place<'a> {
+pub(super) struct FaultInContext<'a> {
     pub draft: &'a Draft,
     /// The index of the fault in the spec.
     pub fault: usize,
@@ -34,7 +34,7 @@ pub(super) struct Place<'a> {
     pub context: Option<&'a TestnetContext<'a>>,
 }
 
-impl Place<'_> {
+impl FaultInContext<'_> {
     pub fn start(&self, report: &mut Report) -> Start {
         let fault = &self.draft.experiment.faults[self.fault];
         let earliest_ms = fault.at.as_millis() as u64;

@@ -133,7 +133,7 @@ fn each_text(within: &mut Value, each: &mut dyn FnMut(&mut String)) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Document, Place};
+    use crate::{Document, Runtime};
 
     fn testnet(group: &str) -> Testnet {
         let text = format!(
@@ -180,8 +180,8 @@ mod tests {
             let testnet = testnet(&format!("files: {{a: {written}}}"));
             let file = &testnet.nodes[0].software.files["a"];
             assert!(file.secret && file.from.is_none(), "{written}");
-            assert!(crate::fits(Place::Pods, &testnet, None).is_ok());
-            let refusal = crate::fits(Place::OneMachine, &testnet, None).unwrap_err().to_string();
+            assert!(crate::fits(Runtime::Pods, &testnet, None).is_ok());
+            let refusal = crate::fits(Runtime::OneMachine, &testnet, None).unwrap_err().to_string();
             assert!(refusal.contains("secret://keys/a.pem"), "{refusal}");
         }
     }

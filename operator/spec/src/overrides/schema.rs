@@ -14,7 +14,7 @@ static ANYTHING: Json = Json::Bool(true);
 
 /// A schema that a path has led to, within one kind of document.
 #[derive(Clone, Copy)]
-struct Place {
+struct FieldSchema {
     kind: Kind,
     schema: &'static Json,
 }
@@ -44,10 +44,10 @@ fn outside_of_spec(steps: &[Step]) -> String {
 }
 
 /// Follows a path through the schema of every kind of document. The first step must be `spec`.
-fn follow(steps: &[Step]) -> Result<Vec<Place>, String> {
-    let mut places: Vec<Place> = Kind::ALL.into_iter().filter_map(spec_of).collect();
+fn follow(steps: &[Step]) -> Result<Vec<FieldSchema>, String> {
+    let mut places: Vec<FieldSchema> = Kind::ALL.into_iter().filter_map(spec_of).collect();
     for (taken, step) in steps.iter().enumerate().skip(1) {
-        let next: Vec<Place> = places.iter().flat_map(|place| place.after(step)).collect();
+        let next: Vec<FieldSchema> = places.iter().flat_map(|place| place.after(step)).collect();
         if next.is_empty() {
             return Err(dead_end(&written(&steps[..taken]), step, &places));
         }
@@ -56,13 +56,13 @@ fn follow(steps: &[Step]) -> Result<Vec<Place>, String> {
     Ok(places)
 }
 
-fn spec_of(kind: Kind) -> Option<Place> {
+fn spec_of(kind: Kind) -> Option<FieldSchema> {
     let mut rules = SCHEMA["allOf"].as_array()?.iter();
     let rule = rules.find(|rule| rule["if"]["properties"]["kind"]["const"] == kind.as_str())?;
-    Some(Place { kind, schema: &rule["then"]["properties"]["spec"] })
+    Some(FieldSchema { kind, schema: &rule["then"]["properties"]["spec"] })
 }
 
-impl Place {
+impl FieldSchema {
     fn after(self, step: &Step) -> Vec<Self> {
         let within = |form: &'static Json| match step {
             _ if is_open(form) => Some(&ANYTHING),
@@ -108,7 +108,7 @@ fn takes(schema: &'static Json, value: &Value) -> bool {
     forms(schema).any(|form| types.iter().any(|wanted| may_be(form, wanted)))
 }
 
-fn dead_end(path: &str, step: &Step, places: &[Place]) -> String {
+fn dead_end(path: &str, step: &Step, places: &[FieldSchema]) -> String {
     let Step::Field(name) = step else { return format!("`{path}` is not a list: put its fields after `.`") };
     let all = || places.iter().flat_map(|place| forms(place.schema));
     let fields = all().filter_map(|form| form["properties"].as_object()).flat_map(serde_json::Map::keys);

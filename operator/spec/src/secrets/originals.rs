@@ -130,7 +130,7 @@ pub(crate) fn files_in(document: &Node) -> impl Iterator<Item = String> {
 pub(crate) fn restore(report: &mut Report, document: &Node) -> Option<Node> {
     let origin = report.origin();
     let mut restored = None;
-    for Place { steps, text, line, .. } in places(document) {
+    for Candidate { steps, text, line, .. } in places(document) {
         if words_of_mask(text).is_none() {
             continue;
         }
@@ -160,7 +160,7 @@ pub(super) fn may_have_secret(document: &Node) -> bool {
 }
 
 /// A text in a field of a kind that can be secret.
-struct Place<'n> {
+struct Candidate<'n> {
     steps: Vec<Step>,
     /// The name of the variable, the file or the parameter, or `auth`.
     name: String,
@@ -169,12 +169,12 @@ struct Place<'n> {
 }
 
 /// Returns the places in all documents of a file, each with the text of its [`Reference::field`].
-fn located_places(roots: &[Node]) -> impl Iterator<Item = (String, Place<'_>)> {
+fn located_places(roots: &[Node]) -> impl Iterator<Item = (String, Candidate<'_>)> {
     roots.iter().flat_map(found_items).flat_map(|item| {
         let kind = item.kind().map_or_default(|kind| format!("{}/", kind.as_str()));
         let name = field(item.node, "metadata").and_then(name_of).unwrap_or_default();
         let located = move |place| {
-            let Place { steps, .. } = &place;
+            let Candidate { steps, .. } = &place;
             (format!("{kind}{name} {}", written(steps)), place)
         };
         places(item.node).into_iter().map(located)
@@ -185,7 +185,7 @@ fn name_of(node: &Node) -> Option<&str> {
     if let Value::Scalar { text, .. } = &field(node, "name")?.value { Some(text) } else { None }
 }
 
-fn places(document: &Node) -> Vec<Place<'_>> {
+fn places(document: &Node) -> Vec<Candidate<'_>> {
     let mut all = Vec::new();
     if let Some(spec) = field(document, "spec") {
         collect(spec, &mut vec![Step::Field("spec".to_owned())], &mut all);
@@ -193,12 +193,12 @@ fn places(document: &Node) -> Vec<Place<'_>> {
     all
 }
 
-fn collect<'n>(node: &'n Node, steps: &mut Vec<Step>, all: &mut Vec<Place<'n>>) {
+fn collect<'n>(node: &'n Node, steps: &mut Vec<Step>, all: &mut Vec<Candidate<'n>>) {
     let below: Vec<(Step, &Node)> = match &node.value {
         Value::Null => return,
         Value::Scalar { text, .. } => {
             let place =
-                |name: &str| Place { steps: steps.clone(), name: name.to_owned(), text, line: node.line };
+                |name: &str| Candidate { steps: steps.clone(), name: name.to_owned(), text, line: node.line };
             return all.extend(name_at(steps).map(place));
         }
         Value::Map(entries) => entries.iter().map(|it| (Step::Field(it.key.clone()), &it.value)).collect(),
@@ -218,7 +218,7 @@ fn collect<'n>(node: &'n Node, steps: &mut Vec<Step>, all: &mut Vec<Place<'n>>) 
     }
 }
 
-/// Returns the [`Place::name`] of the value at these steps, if it can be secret.
+/// Returns the [`Candidate::name`] of the value at these steps, if it can be secret.
 fn name_at(steps: &[Step]) -> Option<&str> {
     let from_end = |back: usize| match steps.iter().nth_back(back) {
         Some(Step::Field(name)) => name.as_str(),

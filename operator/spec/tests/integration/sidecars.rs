@@ -1,6 +1,6 @@
 //! Tests which entries of `sidecars` a group runs, and how faults name them.
 
-use netsplit_spec::{Document, Experiment, FaultKind, Place, Testnet, fits, parse, validate};
+use netsplit_spec::{Document, Experiment, FaultKind, Runtime, Testnet, fits, parse, validate};
 use proptest::prelude::*;
 
 /// A Chain without `command`, whose nodes choose one of two execution clients.
@@ -215,7 +215,7 @@ fn an_image_must_have_an_effect_where_the_testnet_runs() {
         let (testnet, experiment) = read(CLIENTS, group, &faults).unwrap();
         fits(place, &testnet, Some(&experiment)).is_err()
     };
-    assert_eq!(["a", "b"].map(|nodes| is_refused(Place::Pods, "", nodes)), [false, true]);
+    assert_eq!(["a", "b"].map(|nodes| is_refused(Runtime::Pods, "", nodes)), [false, true]);
     let only_image = "sidecars: [{name: beacon, command: beacon, image: 'beacon:2'}]";
-    assert_eq!(["", only_image].map(|group| is_refused(Place::OneMachine, group, "a")), [false, true]);
+    assert_eq!(["", only_image].map(|group| is_refused(Runtime::OneMachine, group, "a")), [false, true]);
 }

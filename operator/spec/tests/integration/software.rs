@@ -1,6 +1,6 @@
 //! Tests of the software that groups run, upgrades, sidecars, and faults at a height.
 
-use netsplit_spec::{Document, Experiment, FaultKind, Place, Testnet, fits, parse, validate};
+use netsplit_spec::{Document, Experiment, FaultKind, Runtime, Testnet, fits, parse, validate};
 
 /// Reads a testnet and an experiment. `a` and `b` are additional fields for the groups of those names.
 fn read([a, b]: [&str; 2], more: &str, spec: &str) -> Result<(Testnet, Experiment), String> {
@@ -82,7 +82,7 @@ fn what_a_place_cannot_run_is_refused_there() {
     let refusals = |groups, more, to: &str| {
         let (testnet, experiment) =
             read(groups, more, &format!("faults: [{{at: 1s, upgrade: [a], to: {{{to}}}}}]")).unwrap();
-        [Place::OneMachine, Place::Pods].map(|place| fits(place, &testnet, Some(&experiment)).is_err())
+        [Runtime::OneMachine, Runtime::Pods].map(|place| fits(place, &testnet, Some(&experiment)).is_err())
     };
     assert_eq!(refusals(["image: old", ""], "", ""), [true, false], "all would run one program");
     assert_eq!(refusals(["image: old", "image: old"], "", ""), [false, false]);
@@ -154,7 +154,7 @@ fn only_a_sidecar_with_its_own_container_can_get_a_new_image_alone() {
     for (process, is_refused) in [("node", true), ("app", true), ("own", false)] {
         let spec = format!("faults: [{{at: 0, upgrade: [a], process: {process}, to: {{image: 'new:2'}}}}]");
         let (testnet, experiment) = read([sidecars, ""], "storage: 1Gi", &spec).unwrap();
-        let refusal = fits(Place::Pods, &testnet, Some(&experiment)).err();
+        let refusal = fits(Runtime::Pods, &testnet, Some(&experiment)).err();
         assert_eq!(
             refusal.is_some_and(|it| it.to_string().contains("other processes")),
             is_refused,
@@ -189,7 +189,7 @@ fn images_on_one_machine_have_the_rules_of_pods_and_allow_an_overlay() {
     let refusals = |group, upgrade: &str| {
         let (testnet, experiment) =
             read([group, ""], DECLARED, &format!("faults: [{{at: 1s, upgrade: [a], {upgrade}}}]")).unwrap();
-        [Place::OneMachine, Place::Images, Place::Pods]
+        [Runtime::OneMachine, Runtime::Images, Runtime::Pods]
             .map(|place| fits(place, &testnet, Some(&experiment)).is_err())
     };
     assert_eq!(refusals("overlay: {/bin/a: a}", "to: {}"), [true, false, true]);

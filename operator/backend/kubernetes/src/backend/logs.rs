@@ -39,7 +39,7 @@ const REOPEN_PAUSE: Duration = Duration::from_millis(500);
 /// The read position in one container's log. Lines are identified by the timestamps that the container
 /// runtime gave them.
 #[derive(Clone, Debug)]
-struct Place {
+struct ReadPosition {
     container: Incarnation,
     first: Option<Timestamp>,
     last: Option<Timestamp>,
@@ -50,7 +50,7 @@ struct Follower<'a> {
     pod: String,
     pods: watch::Receiver<Pods>,
     /// The read position, or `None` between two containers.
-    place: watch::Sender<Option<Place>>,
+    place: watch::Sender<Option<ReadPosition>>,
     is_streaming: watch::Sender<bool>,
     sink: &'a dyn LogSink,
 }
@@ -110,7 +110,7 @@ impl Follower<'_> {
                 }
                 Err(why) => self.sink.lost(why),
             }
-            place = Some(Place { container, first, last });
+            place = Some(ReadPosition { container, first, last });
         }
         self.sink
             .opened(place.as_ref().and_then(|place| place.last).map(|_| beginning.as_slice()), is_partial);
@@ -125,12 +125,12 @@ impl Follower<'_> {
             if before.is_some_and(|before| !container.replaces(&before)) {
                 self.sink.restarted();
             }
-            place = Some(Place { container, first: None, last: None });
+            place = Some(ReadPosition { container, first: None, last: None });
         }
     }
 
     /// Reads one container's log until the container has terminated.
-    async fn read_container(&self, place: Place) {
+    async fn read_container(&self, place: ReadPosition) {
         let container = place.container.clone();
         self.place.send_replace(Some(place));
         loop {
@@ -250,7 +250,7 @@ impl Follower<'_> {
     async fn catch_up(&self) -> Result<(), String> {
         let last = self.stamp(Some(1)).await?;
         let running = self.running();
-        let has_it = |place: &Option<Place>| {
+        let has_it = |place: &Option<ReadPosition>| {
             place
                 .as_ref()
                 .is_some_and(|place| Some(&place.container) == running.as_ref() && place.last >= last)
@@ -264,7 +264,7 @@ impl Follower<'_> {
     }
 
     async fn look_for_rotation(&self) -> Result<(), String> {
-        let Some(Place { container, first: Some(first), .. }) = self.place.borrow().clone() else {
+        let Some(ReadPosition { container, first: Some(first), .. }) = self.place.borrow().clone() else {
             return Ok(());
         };
         if self.stamp(None).await? == Some(first) {

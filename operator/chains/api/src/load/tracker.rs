@@ -33,7 +33,7 @@ const LOST_AFTER_BLOCKS: u64 = 300;
 
 /// The information that shows when a transfer can no longer be expected in a block.
 #[derive(Clone, Copy)]
-enum Place {
+enum Expiry {
     Nonce {
         account: usize,
         nonce: u64,
@@ -44,7 +44,7 @@ enum Place {
 
 /// A transfer in flight.
 struct Flight {
-    place: Place,
+    place: Expiry,
     sent: Instant,
     kind: Option<&'static str>,
     first_sent: Instant,
@@ -68,7 +68,7 @@ enum Delivery {
 }
 
 impl Flight {
-    fn new(place: Place, sent: Instant, kind: Option<&'static str>) -> Self {
+    fn new(place: Expiry, sent: Instant, kind: Option<&'static str>) -> Self {
         Self {
             place,
             sent,
@@ -234,7 +234,7 @@ impl Tracker {
         let sent = Instant::now();
         let mut state = self.state.lock();
         for (transfer, account, nonce) in transfers {
-            let first = Flight::new(Place::Nonce { account, nonce }, sent, transfer.kind);
+            let first = Flight::new(Expiry::Nonce { account, nonce }, sent, transfer.kind);
             state.flights.entry(transfer.id).and_modify(|flight| flight.send_again(sent)).or_insert(first);
             state.counters.submitted += 1;
         }
@@ -272,7 +272,7 @@ impl Tracker {
             state.counters.commit(final_at - sent, since_start);
             state.counters.final_before_answer.record((final_at - sent).as_micros() as u64, 1);
         } else {
-            let flight = Flight::new(Place::After(self.height()), sent, None);
+            let flight = Flight::new(Expiry::After(self.height()), sent, None);
             state.flights.entry(id).or_insert(Flight { holder: holder.map(Box::from), ..flight });
         }
     }
@@ -291,7 +291,7 @@ impl Tracker {
     pub fn signed(&self, call: Call, sent: Instant, transfer: &SignedTransfer, account: usize, nonce: u64) {
         let mut state = self.state.lock();
         state.open_calls.remove(&call);
-        state.flights.insert(transfer.id, Flight::new(Place::Nonce { account, nonce }, sent, transfer.kind));
+        state.flights.insert(transfer.id, Flight::new(Expiry::Nonce { account, nonce }, sent, transfer.kind));
     }
 
     /// Forgets a refused transfer. Returns false if a block has shown it in the meantime.
@@ -307,7 +307,7 @@ impl Tracker {
     }
 
     fn is_passed(&self, flight: &Flight) -> bool {
-        matches!(flight.place, Place::Nonce { account, nonce } if nonce < self.confirmed(account))
+        matches!(flight.place, Expiry::Nonce { account, nonce } if nonce < self.confirmed(account))
     }
 
     /// Records that the call with these transfers has failed. A transfer that becomes final anyway counts
@@ -352,7 +352,7 @@ impl Tracker {
                 continue;
             };
             self.finals.add(Final { id: *id, height: block.height });
-            if let Place::Nonce { account, nonce } = flight.place {
+            if let Expiry::Nonce { account, nonce } = flight.place {
                 self.confirm(account, nonce + 1);
             }
             if flight.kind == Some(TransactionKind::Failures.as_str()) {
@@ -390,7 +390,7 @@ impl Tracker {
         flights.retain(|_, flight| {
             let is_late = now - flight.sent >= LATE;
             let is_lost = is_late
-                && matches!(flight.place, Place::After(height) if self.height() > height + LOST_AFTER_BLOCKS);
+                && matches!(flight.place, Expiry::After(height) if self.height() > height + LOST_AFTER_BLOCKS);
             if is_lost {
                 counters.lose(now - flight.sent, flight.stranded_after);
             }

@@ -19,7 +19,7 @@ use netsplit_spec::{Experiment, Testnet, format_duration};
 
 use super::{kept::Kept, measured::measured, setup};
 use crate::{
-    cli::{Place, SearchArgs},
+    cli::{SearchArgs, TargetKind},
     commands::{
         request,
         run::{self, Finished, Options, Output, Run},
@@ -289,12 +289,15 @@ impl Driver<'_> {
 
 /// Returns a random suffix for a testnet's name, because other runs and the user's own testnet may be running at
 /// the same time.
-fn suffix(place: Place, slot: usize) -> String {
+fn suffix(place: TargetKind, slot: usize) -> String {
     static OF_COMMAND: LazyLock<u32> = LazyLock::new(rand::random);
     // The name determines the folders and addresses, so the runs of a slot need the same name to have equal
     // ceremonies. A cluster may still be deleting the objects of the previous run.
-    let number: u32 =
-        if matches!(place, Place::Machine) { OF_COMMAND.wrapping_add(slot as u32) } else { rand::random() };
+    let number: u32 = if matches!(place, TargetKind::Machine) {
+        OF_COMMAND.wrapping_add(slot as u32)
+    } else {
+        rand::random()
+    };
     format!("-{:05x}", number % (1 << 20))
 }
 

@@ -7,7 +7,7 @@ use netsplit_report::search::Folder;
 use netsplit_spec::Testnet;
 
 use crate::{
-    cli::Place,
+    cli::TargetKind,
     commands::run,
     targets::{Launched, Target},
 };
@@ -36,7 +36,7 @@ impl Kept {
     /// Takes the testnet down, if there is one.
     pub async fn end(kept: Option<Self>, target: &dyn Target, folder: &Folder) {
         let Some(Self { launched, wanted, .. }) = kept else { return };
-        let Some((number, node)) = wanted.filter(|_| target.kind() == Place::Machine) else {
+        let Some((number, node)) = wanted.filter(|_| target.kind() == TargetKind::Machine) else {
             return run::take_down(launched).await;
         };
         if let Err(error) = save(target, &launched.name, &node, folder, number).await {

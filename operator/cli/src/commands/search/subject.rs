@@ -7,7 +7,7 @@ use netsplit_spec::{Document, Experiment, Testnet};
 use serde_json::{Value, json};
 
 use crate::{
-    cli::{ExploreArgs, Place},
+    cli::{ExploreArgs, TargetKind},
     documents,
     images::choice,
     overrides,
@@ -43,7 +43,7 @@ impl Subject {
     }
 
     /// Decides for the whole search whether it runs in images.
-    pub fn with_choice(self, place: Place) -> Result<Self> {
+    pub fn with_choice(self, place: TargetKind) -> Result<Self> {
         let testnet = choice::for_new(self.testnet, place)?;
         // The generator has a copy of the testnet, and the upgrade between two groups depends on the decision.
         Self::new(testnet, self.settings, self.experiments)

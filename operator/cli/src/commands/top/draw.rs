@@ -98,7 +98,7 @@ fn style(tone: Tone) -> Style {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_live_view::snapshot::{Chain, Health, Node, Place, Snapshot, Usage};
+    use netsplit_live_view::snapshot::{Chain, Health, Node, NodeLayout, Snapshot, Usage};
     use ratatui::{Terminal, backend::TestBackend, crossterm::event::KeyCode};
 
     use super::*;
@@ -107,7 +107,7 @@ mod tests {
     /// Returns a view of 30 nodes, each with a lower height and a higher CPU use than the previous one.
     fn view() -> View {
         let snapshot = Snapshot {
-            layout: (0..30).map(|n| Place { name: format!("q-{n}"), ..Place::default() }).collect(),
+            layout: (0..30).map(|n| NodeLayout { name: format!("q-{n}"), ..NodeLayout::default() }).collect(),
             nodes: vec![Node::default(); 30],
             usage: (0..30).map(|n| Some(Usage { cpu_percent: n.into(), memory_bytes: 0 })).collect(),
             chain: Chain { health: Health::Live, heights: (0..30).rev().collect(), ..Chain::default() },

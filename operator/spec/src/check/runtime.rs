@@ -1,4 +1,4 @@
-//! Checks that the programs and images of a testnet can run in a given place.
+//! Checks that the programs and images of a testnet can run in a given runtime.
 
 use crate::crd::SecretRef;
 use crate::experiment::Experiment;
@@ -10,7 +10,7 @@ use crate::testnet::{NodeGroup, Testnet};
 
 /// The environment in which a testnet runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum Runtime {
     /// One machine, with the programs of the host.
     OneMachine,
     /// One machine, with the nodes in their images.
@@ -18,8 +18,8 @@ pub enum Place {
     Pods,
 }
 
-impl Place {
-    /// Returns the place of a testnet that runs on one machine.
+impl Runtime {
+    /// Returns the runtime of a testnet that runs on one machine.
     pub fn local(testnet: &Testnet) -> Self {
         if testnet.in_images { Self::Images } else { Self::OneMachine }
     }
@@ -27,7 +27,7 @@ impl Place {
 
 /// Refuses programs and images that cannot run in this environment, because the nodes would run something
 /// other than what the spec says.
-pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) -> Result<(), Problems> {
+pub fn fits(runtime: Runtime, testnet: &Testnet, experiment: Option<&Experiment>) -> Result<(), Problems> {
     let mut report = Report::checking(&testnet.origin, "Testnet", &testnet.name);
     let groups = || testnet.nodes.iter().enumerate().filter(|(_, group)| group.count > 0);
     // Without `program`, the groups of one Chain run the same program on one machine.
@@ -38,7 +38,7 @@ pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) ->
                 && other.software.image != group.software.image
         })
     };
-    let needs_image = if place == Place::Images { NEEDS_OVERLAY } else { NEEDS_IMAGE };
+    let needs_image = if runtime == Runtime::Images { NEEDS_OVERLAY } else { NEEDS_IMAGE };
     let processes: Vec<Processes> = groups().map(|(_, group)| testnet.processes_of(group)).collect();
     for ((n, group), own_processes) in groups().zip(&processes) {
         let own = &group.software;
@@ -56,7 +56,7 @@ pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) ->
                 && sidecar.image.is_some()
                 && others.any(|other| other.command == sidecar.command && other.image != sidecar.image)
         };
-        if place == Place::OneMachine
+        if runtime == Runtime::OneMachine
             && let Some(entry) = own_processes.entries().find(differs_only_in_image)
         {
             report.problem(
@@ -66,17 +66,17 @@ pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) ->
             );
         }
         if !own.overlay.is_empty() {
-            match place {
-                Place::OneMachine => report.problem(&format!("{path}.overlay"), OVERLAY_ON_HOST),
-                Place::Pods => report.problem(&format!("{path}.overlay"), OVERLAY_IN_PODS),
-                Place::Images => {}
+            match runtime {
+                Runtime::OneMachine => report.problem(&format!("{path}.overlay"), OVERLAY_ON_HOST),
+                Runtime::Pods => report.problem(&format!("{path}.overlay"), OVERLAY_IN_PODS),
+                Runtime::Images => {}
             }
         }
-        match (place, &own.program, &own.image) {
-            (Place::OneMachine, None, Some(_)) if are_mixed(group) => {
+        match (runtime, &own.program, &own.image) {
+            (Runtime::OneMachine, None, Some(_)) if are_mixed(group) => {
                 report.problem(&format!("{path}.image"), NEEDS_PROGRAM);
             }
-            (Place::Pods | Place::Images, Some(program), None)
+            (Runtime::Pods | Runtime::Images, Some(program), None)
                 if is_local_file(program, testnet, [group]) =>
             {
                 report.problem(&format!("{path}.program"), needs_image);
@@ -84,24 +84,24 @@ pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) ->
             _ => {}
         }
     }
-    refuse_references(&mut report, place, testnet);
+    refuse_references(&mut report, runtime, testnet);
     let mut problems = report.take_problems();
     if let Some(experiment) = experiment {
         let mut report = Report::checking(&experiment.origin, "Experiment", &experiment.name);
-        refuse_references(&mut report, place, experiment);
+        refuse_references(&mut report, runtime, experiment);
         for (n, to) in experiment.upgrades() {
             let path = format!("spec.faults[{n}].to");
-            match (place, &to.program, &to.image) {
-                (Place::OneMachine, None, Some(_)) => report.problem(&format!("{path}.image"), NEEDS_PROGRAM),
-                (Place::Pods | Place::Images, Some(program), None) if is_local_file(program, testnet, &testnet.nodes) => {
+            match (runtime, &to.program, &to.image) {
+                (Runtime::OneMachine, None, Some(_)) => report.problem(&format!("{path}.image"), NEEDS_PROGRAM),
+                (Runtime::Pods | Runtime::Images, Some(program), None) if is_local_file(program, testnet, &testnet.nodes) => {
                     report.problem(&format!("{path}.program"), needs_image);
                 }
-                (Place::Pods | Place::Images, _, Some(_)) if shares_container(&experiment.faults[n].kind, testnet) => report.problem(
+                (Runtime::Pods | Runtime::Images, _, Some(_)) if shares_container(&experiment.faults[n].kind, testnet) => report.problem(
                     &format!("{path}.image"),
                     "a new image would restart the node's other processes, too: remove `process`, or name a sidecar \
                      that has its own `image`",
                 ),
-                (Place::Pods, _, Some(_)) if testnet.storage.is_none() => report.problem(
+                (Runtime::Pods, _, Some(_)) if testnet.storage.is_none() => report.problem(
                     &format!("{path}.image"),
                     "an upgrade to another image needs volumes for the nodes' data: add `storage: 1Gi` to the testnet",
                 ),
@@ -111,7 +111,7 @@ pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) ->
         for (n, expectation) in experiment.expect.iter().enumerate() {
             let is_inside =
                 matches!(expectation, crate::Expectation::Script(check) if check.inside.is_some());
-            if is_inside && matches!(place, Place::Pods) && !testnet.faults {
+            if is_inside && matches!(runtime, Runtime::Pods) && !testnet.faults {
                 report.problem(
                     &format!("spec.expect[{n}].script.in"),
                     "a script inside a node needs the pod's agent: remove `faults: off` from the testnet",
@@ -123,8 +123,8 @@ pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) ->
     if problems.is_empty() { Ok(()) } else { Err(Problems::of(problems)) }
 }
 
-fn refuse_references(report: &mut Report, place: Place, document: &impl serde::Serialize) {
-    if place == Place::Pods {
+fn refuse_references(report: &mut Report, runtime: Runtime, document: &impl serde::Serialize) {
+    if runtime == Runtime::Pods {
         return;
     }
     match SecretRef::all_in(document).map(|mut all| all.pop_first()) {
