@@ -534,7 +534,10 @@ impl Search {
     fn has_time(&self, case: &Case, left: Duration) -> bool {
         let counts = &self.round.counts;
         let waits = self.history.pace.comeback().unwrap_or_default() * case.waits();
-        case.planned() + waits <= left || (counts.runs() == counts.unsuitable && self.live.running.is_empty())
+        // A survey passes without a fault, and the search could not pass on that alone.
+        let surveys = u32::from(self.lacks_judged_fault() && counts.passed > 0);
+        let lacks_suitable_run = counts.runs() == counts.unsuitable + surveys;
+        case.planned() + waits <= left || (lacks_suitable_run && self.live.running.is_empty())
     }
 
     fn count(&mut self, trial: &Trial, kinds: &BTreeSet<Kind>) {
