@@ -43,7 +43,7 @@ forbid netsplit-links netsplit-core netsplit-config netsplit-net netsplit-store 
 # It is linked statically and runs in any image: system calls and nothing else.
 forbid netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
 forbid netsplit-interposer netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
-for package in netsplit-{spec,plan,explore,chain-api,builtin,builtin-cli,declared,signing,links,observe,node-shim,interposer,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report,cli-base,cli-kubernetes} netsplit; do
+for package in netsplit-{spec,plan,explore,chain-api,ceremony,load,builtin,builtin-cli,declared,signing,links,observe,node-shim,interposer,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report,cli-base,cli-kubernetes} netsplit; do
     forbid "$package" netsplit-net netsplit-store netsplit-chain netsplit-bft netsplit-pow netsplit-vm netsplit-files netsplit-discovery netsplit-node
 done
 # An experiment is driven without a command line, a report page and metrics: those belong to the crates above.
@@ -71,8 +71,13 @@ forbid_in() { # FOLDER NAME...
         fi
     done
 }
+# The interface of a chain runs neither a load nor a ceremony, and a chain only provides the load's transactions.
+forbid netsplit-chain-api netsplit-load netsplit-ceremony
+for package in netsplit-{builtin,declared}; do
+    forbid "$package" netsplit-load
+done
 # These know any chain by operator/chains/api alone.
-for package in netsplit-{spec,plan,explore,chain-api,observe,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report,cli-base,cli-kubernetes}; do
+for package in netsplit-{spec,plan,explore,chain-api,ceremony,load,observe,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report,cli-base,cli-kubernetes}; do
     forbid "$package" netsplit-builtin netsplit-declared netsplit-signing netsplit-config netsplit-core
 done
 forbid netsplit-declared netsplit-builtin netsplit-config netsplit-core netsplit-backend

@@ -21,7 +21,7 @@ on_real_testnets() { # PART[,PART...]
 # The model spends its time in these crates, and takes many hours unless they are optimized.
 soak_judge() {
     local crate options=()
-    for crate in plan engine observe chain-api backend; do
+    for crate in plan engine observe chain-api load backend; do
         options+=(--config "profile.dev.package.netsplit-$crate.opt-level=3")
     done
     NETSPLIT_WORLDS=500000 "$cargo" test --locked --workspace --test truth "${options[@]}" -- --nocapture --test-threads 1

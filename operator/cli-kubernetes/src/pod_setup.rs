@@ -5,7 +5,8 @@ use std::{collections::BTreeMap, io, net::IpAddr, path::Path};
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use netsplit_backend_kubernetes::setup::in_pod::{self, CommandContainer};
-use netsplit_chain_api::{CeremonyCommand, CeremonyJob, CommandRunner};
+use netsplit_ceremony::{CeremonyJob, CommandRunner};
+use netsplit_chain_api::CeremonyCommand;
 
 /// Runs the ceremony, and then offers its result at the pod's address until the pod is deleted.
 pub async fn run(address: IpAddr, max_bytes: usize) -> Result<()> {

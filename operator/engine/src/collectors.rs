@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use netsplit_backend::{Evidence, NodeStatus};
-use netsplit_chain_api::LoadReport;
+use netsplit_load::LoadReport;
 use netsplit_observe::NodeView;
 use netsplit_plan::experiment::{
     Accepted, BranchBlock, FaultState, LoadObserved, Observed, OtherFault, Phase, Problem, Reason, State,

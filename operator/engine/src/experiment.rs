@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
-use netsplit_chain_api::LoadReport;
+use netsplit_load::LoadReport;
 use netsplit_observe::{NodeView, Watch};
 use netsplit_plan::experiment::{
     self, Action, ExitEvent, FaultState, Observed, Phase, State, TimelineEvent, Verdict, recording::Aim,

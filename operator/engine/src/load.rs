@@ -3,7 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result};
-use netsplit_chain_api::{LoadConfig, LoadGenerator, LoadReport, LoadSource, load::Finals};
+use netsplit_chain_api::LoadSource;
+use netsplit_load::{Finals, LoadConfig, LoadGenerator, LoadReport};
 use netsplit_observe::{NodeView, Observer};
 use netsplit_plan::experiment::{Accepted, State};
 use netsplit_spec::NodeFault;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use netsplit_chain_api::LoadReport;
+use netsplit_load::LoadReport;
 use netsplit_observe::NodeView;
 
 use crate::{
@@ -116,7 +116,7 @@ fn outcome(link: SeenLink) -> Option<LinkOutcome> {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_chain_api::Latency;
+    use netsplit_load::Latency;
 
     use super::*;
 

@@ -14,7 +14,8 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use blake3::Hash;
 use netsplit_backend_local::{Container, LocalConfig};
-use netsplit_chain_api::{ArtifactFile, Ceremony, CeremonyJob, CommandRunner, NodeArtifacts};
+use netsplit_ceremony::{CeremonyJob, CommandRunner};
+use netsplit_chain_api::{ArtifactFile, Ceremony, NodeArtifacts};
 use netsplit_host::paths::TestnetDir;
 
 use self::runners::{InImages, Isolated};

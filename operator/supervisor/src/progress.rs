@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use anyhow::{Context as _, Result};
-use netsplit_chain_api::{Bar, LoadReport};
+use netsplit_load::{Bar, LoadReport};
 use netsplit_plan::{Hang, experiment::TimelineEvent};
 use netsplit_proto::control::{self, ExperimentEvent, LatencyBar, LoadKind, LoadProgress};
 

@@ -1,18 +1,10 @@
 //! A rendered setup ceremony. It is plain data, so whatever runs it needs neither templates nor a shell.
 
-mod addresses;
-mod encoding;
-mod ethereum;
-mod job;
-#[cfg(test)]
-mod tests;
-
 use std::path::PathBuf;
 
 use netsplit_patch::KeyPath;
 use serde::{Deserialize, Serialize};
 
-pub use self::job::{CeremonyError, CeremonyJob, CommandRunner};
 use crate::{ArtifactFile, FilePatch};
 
 /// A setup ceremony, whose steps run once per testnet and work on the folders of all nodes. The files that

@@ -257,7 +257,6 @@ impl fmt::Display for ErrorAnswer {
 
 /// Why a call to a node failed.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ClientError {
     /// The connection could not be opened or was lost, or the node did not answer in time.
     #[error("node `{node}` cannot be reached for {call}")]

@@ -5,8 +5,7 @@
 //! their blocks. Everything else is optional. [`Capabilities`] lists, as plain data, the features that a spec
 //! may use.
 //!
-//! The errors with which a node refuses a transaction are classified in `load/submit.rs`, and counted in
-//! `load/errors.rs`.
+//! The errors with which a node refuses a transaction are classified in `load/submit.rs`.
 
 mod background;
 mod ceremony;
@@ -22,7 +21,7 @@ mod patch;
 use std::sync::Arc;
 
 pub use background::{Background, BackgroundCaller};
-pub use ceremony::{Ceremony, CeremonyCommand, CeremonyError, CeremonyJob, CeremonyStep, CommandRunner};
+pub use ceremony::{Ceremony, CeremonyCommand, CeremonyStep};
 pub use client::{
     BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, Connector, ConsensusState, ErrorAnswer,
     HeightStream, Id, Io, MinedBlock, Network, NodeState, PeerState, Reread, StartAt,
@@ -36,10 +35,7 @@ pub use launch::{
     Additions, AdminPlace, ArtifactFile, ArtifactsError, Launch, NodeArtifacts, NodeHost, Pods, Port, Ports,
     Program, Protocol, Sidecar, Start,
 };
-pub use load::{
-    Bar, Latency, LoadConfig, LoadError, LoadGenerator, LoadReport, LoadSource, Refusal, RefusalKind, Sender,
-    SignedTransfer, Submission, Submitter, Wallet,
-};
+pub use load::{LoadSource, Refusal, RefusalKind, Sender, SignedTransfer, Submission, Submitter, Wallet};
 use netsplit_plan::TestnetPlan;
 pub use netsplit_spec::{Capabilities, Feature};
 pub use patch::FilePatch;

@@ -7,9 +7,10 @@ use std::{
     time::Duration,
 };
 
+use netsplit_ceremony::CeremonyJob;
 use netsplit_chain_api::{
-    Additions, ArtifactFile, ArtifactsError, Ceremony, CeremonyJob, Launch, NodeArtifacts, NodeHost, Pods,
-    Port, Ports, Program, Protocol, Start,
+    Additions, ArtifactFile, ArtifactsError, Ceremony, Launch, NodeArtifacts, NodeHost, Pods, Port, Ports,
+    Program, Protocol, Start,
     launch::{NamedPort, hosts_fit, is_own_file},
 };
 use netsplit_plan::{PlannedNode, TestnetPlan};

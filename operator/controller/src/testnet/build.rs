@@ -6,7 +6,8 @@ use netsplit_backend::NodeArtifacts;
 use netsplit_backend_kubernetes::{
     Addresses, GroupSpec, KubernetesConfig, NODE_FOLDER, NamedPort, NodePorts, Objects, OwnImage, render,
 };
-use netsplit_chain_api::{AdminPlace, ArtifactFile, CeremonyJob, Chain, NodeHost, Pods, Ports};
+use netsplit_ceremony::CeremonyJob;
+use netsplit_chain_api::{AdminPlace, ArtifactFile, Chain, NodeHost, Pods, Ports};
 use netsplit_engine::{family, for_backend};
 use netsplit_links::{Family, PeerPorts};
 use netsplit_plan::{Genesis, TestnetPlan, plan_testnet};

@@ -8,7 +8,7 @@ use netsplit_backend_kubernetes::{
     recorded_rules,
     setup::{Job, Setup, Stage, Stored},
 };
-use netsplit_chain_api::{CeremonyError, CeremonyJob};
+use netsplit_ceremony::{CeremonyError, CeremonyJob};
 use tokio::task::block_in_place;
 
 use super::{

@@ -4,10 +4,8 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, future::try_join_all, stream};
-use netsplit_chain_api::{
-    BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, Id, StartAt,
-    load::{Keeping, Kept},
-};
+use netsplit_chain_api::{BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, Id, StartAt};
+use netsplit_load::{Keeping, Kept};
 use netsplit_plan::experiment::{ChainRead, Found, Recount, Wrong};
 use tokio::time::{Instant, sleep, timeout};
 

@@ -10,7 +10,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result};
 use futures::future::join_all;
-use netsplit_chain_api::{Inspector, load::Keeping};
+use netsplit_chain_api::Inspector;
+use netsplit_load::Keeping;
 use netsplit_plan::experiment::{Checked, Observed, Round, Sample, State};
 use netsplit_spec::{
     ValidExpectation, ValidExperiment,

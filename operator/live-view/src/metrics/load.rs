@@ -1,6 +1,6 @@
 //! The metrics of the most recently started load. The counters restart at 0 with each load.
 
-use netsplit_chain_api::LoadReport;
+use netsplit_load::LoadReport;
 use netsplit_metrics::{CountedHistogram, Registry};
 use prometheus::Result;
 

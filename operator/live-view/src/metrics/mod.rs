@@ -60,7 +60,7 @@ pub async fn text(families: Vec<MetricFamily>) -> Result<String> {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_chain_api::LoadReport;
+    use netsplit_load::LoadReport;
     use netsplit_observe::ChainView;
     use netsplit_testkit::assert_generated;
 

@@ -12,7 +12,7 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use blake3::{Hash, Hasher};
 use netsplit_backend_local::Container;
-use netsplit_chain_api::CeremonyJob;
+use netsplit_ceremony::CeremonyJob;
 
 /// The number of files that the paths in a ceremony may lead to.
 const MAX_FILES: usize = 10_000;

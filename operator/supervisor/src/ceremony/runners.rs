@@ -9,7 +9,8 @@ use std::{
 
 use async_trait::async_trait;
 use netsplit_backend_local::{Container, ISOLATED_COMMAND, LocalBackend, SetupCommand};
-use netsplit_chain_api::{CeremonyCommand, CommandRunner};
+use netsplit_ceremony::CommandRunner;
+use netsplit_chain_api::CeremonyCommand;
 use netsplit_host::error_chain;
 use netsplit_node_shim::{host_variables, output::printable, usage_text::UsageText};
 

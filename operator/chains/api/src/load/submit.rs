@@ -86,7 +86,7 @@ pub enum RefusalKind {
 
 impl RefusalKind {
     /// Classifies a refusal of which only the node's message is known.
-    pub(super) fn of_message(answer: &str) -> Self {
+    pub fn of_message(answer: &str) -> Self {
         let answer = answer.to_lowercase().replace(['-', '_'], " ");
         let has_any = |phrases: &[&str]| phrases.iter().any(|phrase| answer.contains(phrase));
         if has_any(&NO_ROOM) {
@@ -103,7 +103,7 @@ impl RefusalKind {
     }
 
     /// Returns whether the load itself caused the refusal, in which case it says nothing about the chain.
-    pub(super) fn is_caused_by_load(self) -> bool {
+    pub fn is_caused_by_load(self) -> bool {
         matches!(self, Self::Duplicate | Self::StaleNonce | Self::FutureNonce | Self::Funds)
     }
 

@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use crate::fake::{Chain, FakeNode, Link};
 use netsplit_builtin::Netsplit;
-use netsplit_chain_api::{
-    Launch, LoadConfig, LoadError, LoadGenerator, LoadReport, LoadSource, Submitter, Wallet,
-};
+use netsplit_chain_api::{Launch, LoadSource, Submitter, Wallet};
+use netsplit_load::{LoadConfig, LoadError, LoadGenerator, LoadReport};
 use netsplit_plan::{TestnetPlan, plan_testnet};
 use netsplit_spec::{Consensus, Load, NodeGroup, PodFields, Role, Testnet, Timeouts};
 use tokio::time::{Instant, sleep, timeout};

@@ -3,7 +3,8 @@
 use std::{io, path::Path};
 
 use async_trait::async_trait;
-use netsplit_chain_api::{ArtifactFile, CeremonyCommand, CeremonyJob, Chain as _, CommandRunner};
+use netsplit_ceremony::{CeremonyJob, CommandRunner};
+use netsplit_chain_api::{ArtifactFile, CeremonyCommand, Chain as _};
 use netsplit_declared::Declared;
 use netsplit_plan::plan_testnet;
 use serde_json::Value;

@@ -11,11 +11,12 @@ use std::{
 use anyhow::Result;
 use futures::{StreamExt as _, TryFutureExt as _, TryStreamExt as _, future::join_all};
 use netsplit_chain_api::{
-    BlockSeen, BlocksQuery, Chain as _, ChainClient, ClientError, Launch as _, LoadGenerator, Network,
-    NodeHost, Process, StartAt,
+    BlockSeen, BlocksQuery, Chain as _, ChainClient, ClientError, Launch as _, Network, NodeHost, Process,
+    StartAt,
 };
 use netsplit_declared::{Declared, Step};
 use netsplit_host::paths::TestnetDir;
+use netsplit_load::LoadGenerator;
 use netsplit_plan::{TestnetPlan, plan_testnet};
 use netsplit_proto::control::{Node, Testnet as State};
 use netsplit_spec::{Declaration, Document, Testnet};
@@ -424,7 +425,7 @@ impl Trial<'_> {
         // A second signed load would use the same accounts, so the running one serves as the trial.
         if let Some(load) = running.take_if(|_| is_signed) {
             load.stop();
-            let error = netsplit_chain_api::load::finish_trial(load, limit).await.err();
+            let error = netsplit_load::finish_trial(load, limit).await.err();
             self.found
                 .problems
                 .extend(error.map(|error| format!("{}: {error}", self.declaration.place_of(field))));

@@ -8,11 +8,9 @@ use futures::{
     TryStreamExt as _,
     future::{join_all, try_join_all},
 };
-use netsplit_chain_api::{
-    BlocksQuery, Chain as _, ChainClient, LoadConfig, LoadGenerator, LoadSource, Network, Sender, StartAt,
-    load,
-};
+use netsplit_chain_api::{BlocksQuery, Chain as _, ChainClient, LoadSource, Network, Sender, StartAt};
 use netsplit_declared::Declared;
+use netsplit_load::{LoadConfig, LoadGenerator};
 use netsplit_plan::TestnetPlan;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -90,7 +88,7 @@ pub(super) async fn try_load(
     match chain.extras(plan, network)?.load {
         Some(LoadSource::Sequenced { nodes, followed, accounts }) => {
             let nodes = lanes.iter().map(|lane| Arc::clone(&nodes[*lane])).collect();
-            Ok(load::trial(LoadSource::Sequenced { nodes, followed, accounts }, limit).await?)
+            Ok(netsplit_load::trial(LoadSource::Sequenced { nodes, followed, accounts }, limit).await?)
         }
         Some(LoadSource::Sent { senders, followed, .. }) => {
             let lane = lanes.first().context("`senders` is not true for any node")?;

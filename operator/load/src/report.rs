@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
+use netsplit_chain_api::RefusalKind;
 use netsplit_plan::experiment::{CommittedAt, LatencyHistogram, SendErrors, WrongSuccess};
 use serde::Serialize;
 
-use super::RefusalKind;
 use super::errors::Errors;
 
 /// The statistics of a load since its start.

@@ -2,8 +2,9 @@
 //!
 //! Clusters keep results and fingerprints across releases, so neither encoding may change.
 
-use super::{CeremonyCommand, CeremonyError, CeremonyJob, CeremonyStep};
-use crate::{ArtifactFile, FilePatch};
+use netsplit_chain_api::{ArtifactFile, CeremonyCommand, CeremonyStep, FilePatch};
+
+use super::{CeremonyError, CeremonyJob};
 
 impl CeremonyJob {
     pub fn encode(&self) -> Result<Vec<u8>, CeremonyError> {

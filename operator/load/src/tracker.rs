@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use netsplit_chain_api::{BlockSeen, Id, LoadSource, SignedTransfer};
 use netsplit_plan::experiment::{CommittedAt, LatencyHistogram, WrongSuccess};
 use netsplit_spec::TransactionKind;
 use parking_lot::Mutex;
@@ -13,8 +14,7 @@ use tokio::time::Instant;
 use super::hang::FAILS_WITHIN;
 use super::report::{Counters, LoadReport};
 use super::signer::Signer;
-use super::{Final, Finals, LoadSource, SignedTransfer};
-use crate::client::{BlockSeen, Id};
+use super::{Final, Finals};
 
 /// A transfer whose nonce the chain has passed may still appear on a lagging stream. It is forgotten after
 /// this time.

@@ -3,10 +3,9 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use netsplit_chain_api::Id;
 use netsplit_spec::checks::MAX_DURABLE;
 use parking_lot::Mutex;
-
-use crate::client::Id;
 
 /// A transaction, and the block in which it was reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use super::{LoadConfig, LoadError, LoadGenerator, LoadSource};
+use netsplit_chain_api::LoadSource;
+
+use super::{LoadConfig, LoadError, LoadGenerator};
 
 const TRANSFERS: u32 = 4;
 

@@ -4,6 +4,8 @@ use async_trait::async_trait;
 use netsplit_patch::{Edit, Format};
 use proptest::{collection::vec, prelude::*, test_runner::RngSeed};
 
+use netsplit_chain_api::{ArtifactFile, Ceremony, CeremonyCommand, CeremonyStep, FilePatch};
+
 use super::*;
 
 /// Does what a command's first argument says.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use netsplit_chain_api::{ClientError, Refusal, RefusalKind, SignedTransfer, Submission, Submitter, Wallet};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use super::account::{Account, Nonce};
@@ -16,8 +17,6 @@ use super::hang::Hang;
 use super::report::Dropped;
 use super::signer::Signer;
 use super::tracker::Tracker;
-use super::{Refusal, RefusalKind, SignedTransfer, Submission, Submitter, Wallet};
-use crate::client::ClientError;
 
 /// Credit that is older than this is dropped, because a lane that was delayed must not send a burst
 /// afterwards.

@@ -1,4 +1,4 @@
-//! Runs a ceremony in a folder and collects its result, in the same way on one machine and in a pod.
+//! Runs a ceremony in a folder and collects its result.
 
 use std::convert::Infallible;
 use std::{
@@ -10,10 +10,12 @@ use std::{
 };
 
 use async_trait::async_trait;
+use netsplit_chain_api::{
+    ArtifactFile, ArtifactsError, Ceremony, CeremonyCommand, CeremonyStep, NodeArtifacts,
+};
 use serde::{Deserialize, Serialize};
 
-use super::{Ceremony, CeremonyCommand, CeremonyStep, addresses, ethereum};
-use crate::{ArtifactFile, ArtifactsError, NodeArtifacts};
+use super::{addresses, ethereum};
 
 const COMMAND_LIMIT: Duration = Duration::from_mins(5);
 /// The maximum size of one node's part of the result.

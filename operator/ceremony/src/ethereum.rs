@@ -3,10 +3,10 @@
 
 use std::{io, path::PathBuf};
 
+use netsplit_chain_api::ArtifactFile;
 use netsplit_ethereum_genesis::{Genesis, Settings, generate};
 
 use super::job::write;
-use crate::ArtifactFile;
 
 const NETWORK_FOLDER: &str = "genesis";
 const KEYS_FOLDER: &str = "validator-keys";

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream::FuturesUnordered};
+use netsplit_chain_api::{ChainClient, LoadSource};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout, timeout_at};
 
+use super::LoadConfig;
 use super::follower::follow;
 use super::gate::Gate;
 use super::lane::Lane;
@@ -16,8 +18,6 @@ use super::report::{Dropped, LoadReport};
 use super::sender::{Maker, SenderLane};
 use super::sequenced::Sequencer;
 use super::tracker::Tracker;
-use super::{LoadConfig, LoadSource};
-use crate::client::ChainClient;
 
 /// The interval at which lanes get credit. A batch covers about this much time.
 const TICK: Duration = Duration::from_millis(10);

@@ -7,10 +7,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
+use netsplit_chain_api::{SignedTransfer, Wallet};
 use nix::time::ClockId;
 use parking_lot::Mutex;
-
-use super::{SignedTransfer, Wallet};
 
 /// The maximum number of transfers that are signed ahead. They take about 100 MB, and a few seconds to sign.
 const MAX_AHEAD: u64 = 300_000;

@@ -2,11 +2,15 @@
 
 use std::collections::HashSet;
 
+use netsplit_chain_api::{
+    BlockSeen, BlockStream, BlocksQuery, ChainClient, Id, LoadSource, NodeState, StartAt,
+};
 use netsplit_plan::experiment::SendErrors;
 
+use async_trait::async_trait;
+
 use super::*;
-use crate::client::{BlockSeen, BlockStream, BlocksQuery, ChainClient, Id, NodeState, StartAt};
-use crate::load::{LoadConfig, LoadGenerator, LoadReport, LoadSource, Transactions, TrialError, trial};
+use crate::{LoadConfig, LoadGenerator, LoadReport, Transactions, TrialError, trial};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The sequence that all accounts have at the start.

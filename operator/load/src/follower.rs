@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::future::join_all;
+use netsplit_chain_api::{BlocksQuery, ChainClient, ClientError, StartAt};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::tracker::Tracker;
-use crate::client::{BlocksQuery, ChainClient, ClientError, StartAt};
 
 /// The initial pause between attempts to follow a stream. It doubles up to [`BACKOFF_LIMIT`].
 const BACKOFF: Duration = Duration::from_millis(50);

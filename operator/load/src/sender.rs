@@ -5,19 +5,17 @@
 
 use std::{sync::Arc, time::Duration};
 
-use async_trait::async_trait;
 use futures::{StreamExt as _, stream::FuturesUnordered};
+use netsplit_chain_api::{ClientError, RefusalKind, Sender};
 use tokio::time::{Instant, sleep_until};
 
 use super::{
-    RefusalKind,
     gate::Gate,
     hang::{FAILS_WITHIN, Hang},
     report::{Counters, Dropped},
     sequenced::Sequencer,
     tracker::{Call, Tracker},
 };
-use crate::client::{ClientError, Id};
 
 /// The maximum number of concurrent calls to one node.
 const MAX_CALLS: usize = 32;
@@ -26,24 +24,6 @@ const MAX_CALLS: usize = 32;
 const CREDIT_SECONDS: f64 = 0.25;
 /// The pause after a call that could not reach the node.
 const BACKOFF: Duration = Duration::from_millis(200);
-
-/// A node that creates a transaction on request.
-#[async_trait]
-pub trait Sender: Send + Sync {
-    fn node_name(&self) -> &str;
-
-    /// Waits until the node has the blocks that set up a new chain, which may fund its transactions.
-    async fn until_prepared(&self) {}
-
-    /// Returns whether a transaction is final as soon as [`Self::send`] has returned its id.
-    fn is_answer_final(&self) -> bool {
-        false
-    }
-
-    /// Creates a transaction and returns the id that it will have in a block. The transaction may have been
-    /// created even if this returns an error.
-    async fn send(&self, account: usize) -> Result<Id, ClientError>;
-}
 
 /// What creates a lane's transactions.
 pub(super) enum Maker {
@@ -205,10 +185,13 @@ pub(super) fn give_up(counters: &mut Counters, error: &ClientError, waited: Dura
 
 #[cfg(test)]
 mod tests {
+    use netsplit_chain_api::{Id, LoadSource};
     use netsplit_plan::experiment::SendErrors;
 
+    use async_trait::async_trait;
+
     use super::*;
-    use crate::load::{Finals, LoadReport, LoadSource};
+    use crate::{Finals, LoadReport};
 
     enum Broken {
         Hangs,
@@ -303,7 +286,7 @@ mod tests {
         let refused = |request: &str, answer: &str| ClientError::Refused {
             node: "n-0".to_owned(),
             call: "send",
-            message: crate::ErrorAnswer {
+            message: netsplit_chain_api::ErrorAnswer {
                 request: Some(request.to_owned()),
                 answer: format!("the error {answer}"),
             },
