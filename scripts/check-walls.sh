@@ -33,6 +33,7 @@ forbid netsplit-spec tokio kube-client tonic
 forbid netsplit-plan tokio kube-client tonic netsplit-config netsplit-core
 forbid netsplit-patch tokio kube-client tonic
 forbid netsplit-explore tokio kube-client tonic
+forbid netsplit-outcome tokio kube-client tonic
 forbid netsplit-signing tokio tonic netsplit-spec netsplit-core
 # These know nothing else of this workspace. Images are fetched with blocking calls, and a genesis needs no I/O.
 for package in netsplit-{images,ethereum-genesis}; do
@@ -43,11 +44,13 @@ forbid netsplit-links netsplit-core netsplit-config netsplit-net netsplit-store 
 # It is linked statically and runs in any image: system calls and nothing else.
 forbid netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
 forbid netsplit-interposer netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
-for package in netsplit-{spec,plan,explore,chain-api,ceremony,load,builtin,builtin-cli,declared,signing,links,observe,node-shim,interposer,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report,cli-base,cli-kubernetes} netsplit; do
+for package in netsplit-{spec,plan,explore,chain-api,ceremony,load,outcome,builtin,builtin-cli,declared,signing,links,observe,node-shim,interposer,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report,cli-base,cli-kubernetes} netsplit; do
     forbid "$package" netsplit-net netsplit-store netsplit-chain netsplit-bft netsplit-pow netsplit-vm netsplit-files netsplit-discovery netsplit-node
 done
 # An experiment is driven without a command line, a report page and metrics: those belong to the crates above.
-forbid netsplit-engine clap maud prometheus
+forbid netsplit-engine clap maud prometheus netsplit-report
+# A report is made from an outcome alone.
+forbid netsplit-report netsplit-engine
 # These work on any backend, so they depend on neither implementation, and not on the client of Kubernetes.
 for package in netsplit-{backend,engine,live-view,report}; do
     forbid "$package" kube kube-client netsplit-backend-local netsplit-backend-kubernetes
@@ -77,7 +80,7 @@ for package in netsplit-{builtin,declared}; do
     forbid "$package" netsplit-load
 done
 # These know any chain by operator/chains/api alone.
-for package in netsplit-{spec,plan,explore,chain-api,ceremony,load,observe,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report,cli-base,cli-kubernetes}; do
+for package in netsplit-{spec,plan,explore,chain-api,ceremony,load,outcome,observe,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report,cli-base,cli-kubernetes}; do
     forbid "$package" netsplit-builtin netsplit-declared netsplit-signing netsplit-config netsplit-core
 done
 forbid netsplit-declared netsplit-builtin netsplit-config netsplit-core netsplit-backend

@@ -1,8 +1,8 @@
 //! Turns an Experiment's status into the events of a run.
 
 use anyhow::{Context as _, Result};
-use netsplit_engine::outcome::{FaultOutcome, Recovery, RunOutcome};
 use netsplit_host::Usage;
+use netsplit_outcome::{FaultOutcome, Recovery, RunOutcome};
 use netsplit_plan::experiment::{TimelineEvent, Verdict};
 use netsplit_proto::control::ExperimentEvent;
 use netsplit_spec::crd::{Experiment, ExperimentStatus};

@@ -1,6 +1,6 @@
 //! Reduces a run's outcome until it fits into an object's status.
 
-use netsplit_engine::outcome::{LinkSnapshot, RunOutcome, Series};
+use netsplit_outcome::{LinkSnapshot, RunOutcome, Series};
 use netsplit_plan::experiment::{Facts, Verdict};
 
 /// The maximum number of heights in a reduced outcome, which take about 60 KiB.
@@ -101,7 +101,7 @@ pub fn shorten(text: &mut String, most: usize) {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_engine::outcome::{FaultOutcome, LinkOutcome, NodeOutcome, sample};
+    use netsplit_outcome::{FaultOutcome, LinkOutcome, NodeOutcome, sample};
     use netsplit_plan::experiment::TimelineEvent;
 
     use super::*;

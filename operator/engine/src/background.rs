@@ -5,16 +5,15 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use netsplit_chain_api::Background;
 use netsplit_observe::{NodeView, Observer};
+use netsplit_outcome::{BackgroundCalls, RunOutcome};
 use netsplit_plan::experiment::{Observed, State};
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, MissedTickBehavior, interval, interval_at};
 
 use crate::{
     Session,
     collectors::{Collector, Snapshot},
     load::LoadHeights,
-    outcome::RunOutcome,
 };
 
 /// The maximum number of open calls of one kind to one node. A turn is skipped if no node has room.
@@ -23,19 +22,6 @@ const CALLS_PER_NODE: usize = 4;
 const REFRESH: Duration = Duration::from_millis(250);
 /// The number of blocks that stay although they have been read. A stream reads the block below its next one again.
 const KEPT_BLOCKS: u64 = 2;
-const NEVER_MADE: &str =
-    "not tested: it was never due, or would have removed blocks that a check such as `durability` needs";
-
-/// The background calls of one kind. The JSON keys are stable.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct BackgroundCalls {
-    /// The number of calls that have ended, including the `errors`.
-    pub calls: u64,
-    pub errors: u64,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub last_error: Option<String>,
-}
 
 /// The calls since the testnet started, by name.
 #[derive(Clone, Default)]
@@ -103,23 +89,6 @@ impl Collector for CallsOfRun {
             now.errors -= before.errors;
             now.last_error.take_if(|_| now.errors == 0);
         }
-    }
-}
-
-impl RunOutcome {
-    pub const BACKGROUND_COLUMNS: [&str; 4] = ["BACKGROUND", ">CALLS", ">ERRORS", "REMARK"];
-
-    /// Returns a table row for each kind of background call.
-    pub fn background_rows(&self) -> Vec<Vec<String>> {
-        let row = |(name, BackgroundCalls { calls, errors, last_error }): (&String, &BackgroundCalls)| {
-            let remark = match last_error {
-                Some(error) => format!("last error: {error}"),
-                None if *calls == 0 => NEVER_MADE.to_owned(),
-                None => String::new(),
-            };
-            vec![name.clone(), calls.to_string(), errors.to_string(), remark]
-        };
-        self.background.iter().map(row).collect()
     }
 }
 

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use netsplit_backend::{Evidence, NodeStatus};
 use netsplit_load::LoadReport;
 use netsplit_observe::NodeView;
+use netsplit_outcome::RunOutcome;
 use netsplit_plan::experiment::{
     Accepted, BranchBlock, FaultState, LoadObserved, Observed, OtherFault, Phase, Problem, Reason, State,
     recording::Aim,
@@ -22,10 +23,8 @@ use crate::{
     earlier_shutdowns::EarlierShutdowns,
     faults::Fault,
     forks::{FINALS, Tree, branch},
-    graph::Graph,
     honest_peer,
     memory::PeakMemory,
-    outcome::RunOutcome,
     standing::LiveSelectors,
 };
 
@@ -313,6 +312,6 @@ impl Collector for BeforeFaults {
     fn report(&self, session: &Session, outcome: &mut RunOutcome) {
         let reports_peers = session.spec.capabilities().has(Feature::Peers);
         outcome.graph =
-            self.0.as_ref().filter(|_| reports_peers).map(|views| Graph::of(&session.plan, views));
+            self.0.as_ref().filter(|_| reports_peers).map(|views| crate::graph::of(&session.plan, views));
     }
 }

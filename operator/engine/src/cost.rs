@@ -1,28 +1,7 @@
 //! Measures how much work a final block costs all nodes together.
 
-use std::fmt;
-
 use netsplit_observe::NodeView;
-use serde::{Deserialize, Serialize};
-
-/// The average cost of a final block. The JSON keys are stable: you may add keys, but never rename one.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Cost {
-    pub hashes: u64,
-    pub cpu_seconds: f64,
-}
-
-impl fmt::Display for Cost {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("cost per final block, for all nodes together: ")?;
-        // Only miners hash.
-        if self.hashes > 0 {
-            write!(f, "{} hashes of work and ", self.hashes)?;
-        }
-        write!(f, "{:.3} s of CPU", self.cpu_seconds)
-    }
-}
+use netsplit_outcome::Cost;
 
 /// Accumulates the nodes' counters, which restart at zero with each new process.
 #[derive(Default)]

@@ -12,6 +12,7 @@ use netsplit_backend::{
     Backend, BackendError, Evidence, NodeStatus,
     interposer::points::{self, Orders, Point, Stage, Tally},
 };
+use netsplit_outcome::{ListedPoints, RunOutcome};
 use netsplit_plan::{
     experiment::{
         ArmedPoint, CallTally, DiskCall, Observed, PointObserved, PointStage, Problem, Reason, State,
@@ -22,12 +23,10 @@ use netsplit_spec::{CallKind, CrashPhase};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-pub use self::listing::{ListedPoint, ListedPoints};
 use crate::{
     Session,
     collectors::{Collector, Snapshot},
     faults::RENEWALS,
-    outcome::RunOutcome,
 };
 
 /// The orders of all runs on a testnet, by run and by node. A listener has only one set of orders.
@@ -127,7 +126,7 @@ impl Collector for CrashPoints<'_> {
     fn finish(&mut self, nodes: &[NodeStatus]) {
         let is_listing =
             self.sent.iter().flat_map(|(sent, _)| sent.values()).any(|orders| orders.survey.is_some());
-        self.listed = nodes.iter().filter(|_| is_listing).filter_map(ListedPoints::of).collect();
+        self.listed = nodes.iter().filter(|_| is_listing).filter_map(listing::points_of).collect();
     }
 
     fn report(&self, _: &Session, outcome: &mut RunOutcome) {

@@ -6,6 +6,7 @@ use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use netsplit_load::LoadReport;
 use netsplit_observe::{NodeView, Watch};
+use netsplit_outcome::{FaultOutcome, NodeOutcome, RunOutcome};
 use netsplit_plan::experiment::{
     self, Action, ExitEvent, FaultState, Observed, Phase, State, TimelineEvent, Verdict, recording::Aim,
 };
@@ -21,7 +22,6 @@ use crate::{
     checks::Checks,
     collectors::{self, Collector, Snapshot},
     faults::{Adopted, Fault},
-    outcome::{FaultOutcome, NodeOutcome, RunOutcome},
     record::Recorder,
     recording::Recording,
     unix_ms,

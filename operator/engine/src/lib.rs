@@ -2,7 +2,7 @@
 //!
 //! A [`Session`] is one running testnet: its nodes' clients, its faults, its links and its load.
 //! [`experiment::run`] observes it, steps the pure state machine of `netsplit_plan`, and applies and heals
-//! faults until there is a verdict; the run ends with a [`outcome::RunOutcome`].
+//! faults until there is a verdict; the run ends with a [`RunOutcome`](netsplit_outcome::RunOutcome).
 //!
 //! The supervisor on one machine and the operator on a cluster own sessions. Each stores the state of an
 //! experiment through its own [`experiment::Journal`].
@@ -10,7 +10,6 @@
 //! # Where to change what
 //!
 //! * `experiment.rs` drives an experiment. It observes through `collectors.rs` and acts through `actions.rs`.
-//! * `outcome.rs` has the result of a run, as JSON and as text.
 //! * `audit.rs` reads and compares blocks again for the final audit.
 //! * `checks/` does the work of `log`, `metric`, `query`, `script` and `durability`.
 //! * `faults/settings.rs` and `faults/confirmation.rs` define what a fault sets in a node, such as its clock
@@ -36,7 +35,7 @@ mod background;
 pub mod changes;
 mod checks;
 mod collectors;
-pub mod cost;
+mod cost;
 mod cpu_waits;
 mod crash_points;
 mod download;
@@ -49,7 +48,6 @@ pub mod forks;
 mod genesis;
 pub mod graph;
 mod hangs;
-pub mod histogram;
 mod honest_peer;
 pub mod http;
 mod identities;
@@ -62,7 +60,6 @@ mod load_script;
 pub mod log_text;
 mod memory;
 mod obstacle;
-pub mod outcome;
 mod probe;
 mod reconnect;
 mod record;
@@ -72,7 +69,6 @@ mod session;
 mod shutdown;
 pub mod software;
 mod standing;
-pub mod table;
 mod validators;
 
 pub use adapters::{family, for_backend, network};

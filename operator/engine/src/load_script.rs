@@ -3,14 +3,14 @@
 use std::{sync::Arc, time::Duration};
 
 use netsplit_backend::{Backend, ScriptRequest};
+use netsplit_outcome::{RunOutcome, ScriptOutput};
 use netsplit_plan::experiment::{Observed, Problem, Reason, ScriptEnd, State};
 use tokio::{sync::watch, task::JoinSet, time::sleep};
 
 use crate::{
     Session,
-    checks::script::{self, Output},
+    checks::{script, script::Output},
     collectors::{Collector, Snapshot},
-    outcome::{RunOutcome, ScriptOutput},
     unix_ms,
 };
 

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, stream};
 use netsplit_backend::NodeStatus;
+use netsplit_outcome::{ProcessOutcome, RunOutcome};
 use netsplit_plan::experiment::{Observed, State};
 use tokio::{
     sync::watch,
@@ -14,7 +15,6 @@ use crate::{
     Session,
     collectors::{Collector, Snapshot},
     http,
-    outcome::{ProcessOutcome, RunOutcome},
 };
 
 /// The pause between two measurements. A shorter peak may be missed, but each scrape costs the node time.

@@ -4,11 +4,9 @@ use std::time::Duration;
 
 use netsplit_load::LoadReport;
 use netsplit_observe::NodeView;
+use netsplit_outcome::{LinkCounts, LinkOutcome, LinkSnapshot, Point, Series};
 
-use crate::{
-    links::SeenLink,
-    outcome::{LinkCounts, LinkOutcome, LinkSnapshot, Point, Series},
-};
+use crate::links::SeenLink;
 
 /// The first sampling interval; it doubles when there are too many points.
 const EVERY: Duration = Duration::from_millis(250);

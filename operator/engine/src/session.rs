@@ -14,6 +14,7 @@ use anyhow::{Context as _, Result};
 use netsplit_backend::{Backend, NodeState, NodeStatus, ProcessFault};
 use netsplit_chain_api::{Chain, ChainClient, Complaint, Extras, Process};
 use netsplit_observe::{NodeView, Observer, ObserverConfig, ProcessState, Watch};
+use netsplit_outcome::Ran;
 use netsplit_plan::{
     TestnetPlan,
     experiment::{ConductObserved, Observed, State as Run},
@@ -38,7 +39,7 @@ use crate::{
     load::LoadSlot,
     load_script::LoadScript,
     reconnect,
-    software::{History, Ran},
+    software::History,
 };
 
 /// How often the backend's nodes are read.

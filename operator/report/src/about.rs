@@ -202,7 +202,7 @@ fn csv(rows: &[MatrixRow]) -> String {
 pub mod tests {
     use std::path::Path;
 
-    use netsplit_engine::outcome::sample;
+    use netsplit_outcome::sample;
     use netsplit_spec::Document;
 
     use super::*;

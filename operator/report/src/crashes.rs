@@ -1,7 +1,7 @@
 //! Renders the disk call at which each crash found its node.
 
 use maud::{Markup, html};
-use netsplit_engine::outcome::Crash;
+use netsplit_outcome::Crash;
 use netsplit_plan::experiment::DiskCall;
 use netsplit_spec::MAIN_PROCESS;
 

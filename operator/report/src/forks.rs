@@ -1,7 +1,7 @@
 //! Renders who mined the blocks, and draws the deepest forks as trees.
 
 use maud::{Markup, html};
-use netsplit_engine::forks::{Fork, Mining};
+use netsplit_outcome::{Fork, Mining};
 
 use super::html::{FINE, OFF};
 
@@ -12,7 +12,7 @@ pub fn render(mining: &Mining) -> Markup {
     html! {
         section {
             h2 { @if mining.miners.is_empty() { "Forks" } @else { "Mining" } }
-            @if !mining.miners.is_empty() { (super::html::table(&Mining::COLUMNS, &mining.rows())) }
+            @if !mining.miners.is_empty() { (super::html::table(&crate::rows::MINER_COLUMNS, &crate::rows::miners(mining))) }
             @for fork in &mining.forks { (tree(fork)) }
             @if !mining.forks.is_empty() { small { "Each dot is a block, with the number of its transfers." } }
         }

@@ -4,10 +4,7 @@
 use std::f64::consts::TAU;
 
 use maud::{Markup, html};
-use netsplit_engine::{
-    graph::{Edge, Edges, Graph},
-    outcome::NodeOutcome,
-};
+use netsplit_outcome::{Edge, Edges, Graph, NodeOutcome};
 
 use super::html::{FINE, OFF, SOFT, UNSURE};
 

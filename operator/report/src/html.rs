@@ -5,8 +5,7 @@
 //! either. The page therefore has both, and its drawings also set their colours and sizes as attributes.
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use netsplit_engine::outcome::{FaultOutcome, NodeOutcome, Point, RunOutcome};
-use netsplit_engine::software::Ran;
+use netsplit_outcome::{FaultOutcome, NodeOutcome, Point, RunOutcome};
 use netsplit_plan::experiment::{Outcome, Phase};
 
 use super::{
@@ -50,14 +49,14 @@ pub fn render(outcome: &RunOutcome, about: &About) -> String {
         (crashes::render(&outcome.crashes))
         (power_losses::render(&outcome.power_losses))
         (charts(outcome))
-        @if !outcome.kinds().is_empty() {
-            section { h2 { "Time to finality, by kind" } (table(&RunOutcome::KIND_COLUMNS, &outcome.kinds())) }
+        @if !crate::rows::kinds(outcome).is_empty() {
+            section { h2 { "Time to finality, by kind" } (table(&crate::rows::KIND_COLUMNS, &crate::rows::kinds(outcome))) }
         }
         @if !outcome.background.is_empty() {
-            section { h2 { "Background calls" } (table(&RunOutcome::BACKGROUND_COLUMNS, &outcome.background_rows())) }
+            section { h2 { "Background calls" } (table(&crate::rows::BACKGROUND_COLUMNS, &crate::rows::background(outcome))) }
         }
         @if let Some(cost) = outcome.cost { p.note { (cost) } }
-        @if let Some(cost) = outcome.cost_of_load() { p.note { (cost) } }
+        @if let Some(cost) = crate::rows::cost_of_load(outcome) { p.note { (cost) } }
         @if let Some(mining) = &outcome.mining { (forks::render(mining)) }
         @if let Some(formed) = &outcome.graph { (graph::render(formed, &outcome.nodes)) }
         @if !outcome.links.is_empty() {
@@ -68,17 +67,17 @@ pub fn render(outcome: &RunOutcome, about: &About) -> String {
         }
         (timeline(outcome))
         (nodes(outcome))
-        @let processes = outcome.process_rows();
+        @let processes = crate::rows::processes(outcome);
         @if !processes.is_empty() {
             section {
                 h2 { "Processes" }
-                (table(&netsplit_engine::outcome::ProcessOutcome::COLUMNS, &processes))
+                (table(&crate::rows::PROCESS_COLUMNS, &processes))
             }
         }
         @if !outcome.software.is_empty() {
             section {
                 h2 { "What the nodes ran" }
-                (table(&Ran::COLUMNS, &outcome.software.iter().map(Ran::row).collect::<Vec<_>>()))
+                (table(&crate::rows::SOFTWARE_COLUMNS, &outcome.software.iter().map(crate::rows::software).collect::<Vec<_>>()))
             }
         }
         (scripts(outcome))
@@ -172,7 +171,7 @@ fn faults(outcome: &RunOutcome) -> Markup {
                             @if let Some(ms) = fault.healed_at_ms { " to " (time_of_day(outcome.started_ms + ms)) }
                             @if fault.applied_at_ms.is_some() { " UTC" }
                         } }
-                        td { (fault.evidence) @if let Some(text) = fault.recovery_text() { br; small { (text) } } }
+                        td { (fault.evidence) @if let Some(text) = crate::recoveries::describe(fault) { br; small { (text) } } }
                     }
                 }
             }
@@ -369,7 +368,7 @@ fn logs(outcome: &RunOutcome) -> Markup {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_engine::outcome::sample;
+    use netsplit_outcome::sample;
 
     use super::*;
 

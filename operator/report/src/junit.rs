@@ -7,7 +7,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Context as _, Result};
-use netsplit_engine::outcome::RunOutcome;
+use netsplit_outcome::RunOutcome;
 use netsplit_plan::experiment::{Outcome, Phase, Reason};
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestSuite};
 
@@ -223,7 +223,7 @@ fn log_lines(outcome: &RunOutcome) -> String {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_engine::outcome::{NodeLog, sample};
+    use netsplit_outcome::{NodeLog, sample};
 
     use super::*;
 

@@ -6,6 +6,7 @@
 //!
 //! # Where to change what
 //!
+//! * `terminal.rs` has the summary of a run for the terminal, and `html.rs` its page.
 //! * `folder/` decides which files of a report folder netsplit removes or replaces.
 //! * `suite/` has the report of a suite, and `tally.rs` has its verdict.
 //! * `search/` has the report of a search.
@@ -21,16 +22,21 @@ mod figures;
 mod folder;
 mod forks;
 mod graph;
+pub mod histogram;
 mod html;
 mod junit;
 mod links;
 pub mod logs;
 mod markdown;
 mod power_losses;
+mod recoveries;
+mod rows;
 pub mod search;
 pub mod suite;
 pub mod sweep;
+pub mod table;
 mod tally;
+mod terminal;
 
 use std::{
     fs,
@@ -39,12 +45,14 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use netsplit_engine::outcome::RunOutcome;
+use netsplit_outcome::RunOutcome;
 use serde::Serialize;
 
 pub use self::{
     about::{About, yaml_of},
     folder::{prepare, withdraw},
+    rows::mebibytes,
+    terminal::summary,
 };
 use self::{folder::RunFolder, logs::Log};
 
@@ -114,8 +122,8 @@ fn write_with(
 
 #[cfg(test)]
 mod tests {
-    use netsplit_engine::outcome::sample;
     use netsplit_host::Usage;
+    use netsplit_outcome::sample;
 
     use super::{about::tests::about, *};
 

@@ -1,7 +1,7 @@
 //! Renders the configured and the measured quality of links, as a matrix or as a list of the worst links.
 
 use maud::{Markup, html};
-use netsplit_engine::outcome::{LinkCounts, LinkOutcome, LinkSnapshot};
+use netsplit_outcome::{LinkCounts, LinkOutcome, LinkSnapshot};
 use netsplit_spec::{Links, format_duration, units::format_measured_bits};
 
 /// The maximum number of nodes in a matrix. More would not fit on a page.

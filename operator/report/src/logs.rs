@@ -4,11 +4,9 @@ mod excerpt;
 
 use std::collections::BTreeMap;
 
-use netsplit_engine::{
-    log_text::{UsageText, is_stack_trace, split_tag},
-    outcome::{NodeLog, RunOutcome},
-};
+use netsplit_backend::{UsageText, is_stack_trace, split_tag};
 use netsplit_explore::{MAX_PANIC_LINES, go_trace, panic_text, without_backtrace};
+use netsplit_outcome::{NodeLog, RunOutcome};
 use netsplit_plan::experiment::{ExitCause, ExitEvent, ProcessExit};
 use netsplit_spec::MAIN_PROCESS;
 use serde_json::Value;
@@ -320,8 +318,7 @@ mod tests {
                 "atMs": 0, "node": "a", "process": process, "status": "exited (1)", "cause": "byItself", "lines": [],
             });
             let exits = vec![serde_json::from_value(event).unwrap()];
-            let outcome =
-                RunOutcome { logs: logs.clone(), exits, ..netsplit_engine::outcome::sample::failed() };
+            let outcome = RunOutcome { logs: logs.clone(), exits, ..netsplit_outcome::sample::failed() };
             assert_eq!(crash_lines(&outcome, "a").unwrap_or_default(), line.as_slice());
         }
     }

@@ -24,7 +24,7 @@ pub fn fenced(language: &str, lines: &[String]) -> String {
     format!("{fence}{language}\n{text}\n{fence}")
 }
 
-/// Renders a table from the same arguments as [`netsplit_engine::table::render`].
+/// Renders a table from the same arguments as [`crate::table::render`].
 pub fn table(header: &[&str], rows: &[Vec<String>]) -> String {
     let line = |cells: Vec<String>| format!("| {} |\n", cells.join(" | "));
     let names = header.iter().map(|name| name.trim_start_matches('>').to_lowercase()).collect();

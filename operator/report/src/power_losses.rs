@@ -1,7 +1,7 @@
 //! Renders what each power loss took back, and by which rules.
 
 use maud::{Markup, html};
-use netsplit_engine::outcome::PowerLoss;
+use netsplit_outcome::PowerLoss;
 use netsplit_spec::Renames;
 
 /// With more power losses than this, their lists of files are collapsed.
@@ -73,7 +73,7 @@ fn files(loss: &PowerLoss, is_expanded: bool) -> Markup {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_engine::outcome::{LostFile, LostKind, RunOutcome, sample};
+    use netsplit_outcome::{LostFile, LostKind, RunOutcome, sample};
 
     use super::*;
 

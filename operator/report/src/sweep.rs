@@ -212,7 +212,7 @@ impl View<'_> {
 mod tests {
     use std::fs;
 
-    use netsplit_engine::outcome::sample;
+    use netsplit_outcome::sample;
 
     use super::*;
     use crate::about::tests::about;

@@ -1,7 +1,8 @@
 //! Describes the processes of a node with sidecars for the command line.
 
 use netsplit_backend::{NodeStatus, ProcessStatus};
-use netsplit_engine::{exits, software::Ran};
+use netsplit_engine::exits;
+use netsplit_outcome::Ran;
 use netsplit_proto::control;
 
 pub(crate) fn of(node: &NodeStatus, software: &[Ran]) -> Vec<control::Process> {

@@ -17,11 +17,11 @@ use netsplit_engine::{
     exits, family,
     faults::Fault,
     links::{LinkBook, SeenLink},
-    software::Ran,
     unix_ms,
 };
 use netsplit_host::{disk, paths::TestnetDir};
 use netsplit_links::PeerPorts;
+use netsplit_outcome::Ran;
 use netsplit_plan::{TestnetPlan, experiment::ExitObserved, plan_testnet};
 use netsplit_proto::control;
 use netsplit_spec::Testnet as Spec;

@@ -7,9 +7,9 @@ use clap::{Args, Subcommand};
 use netsplit_builtin::wallet::Tell;
 use netsplit_builtin::wallet::stake::{Candidate, StakeAction, Staker};
 use netsplit_cli_base::targets::{self, Target};
-use netsplit_engine::table;
 use netsplit_host::Usage;
 use netsplit_plan::plan_testnet;
+use netsplit_report::table;
 use netsplit_spec::Consensus;
 
 use super::wallet::with_spinner;

@@ -3,11 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use netsplit_engine::{
-    outcome::{ListedPoint, ListedPoints},
-    table,
-};
+use netsplit_outcome::{ListedPoint, ListedPoints};
 use netsplit_plan::experiment::{ExitCode, Phase};
+use netsplit_report::table;
 use netsplit_spec::{
     API_VERSION, CrashPhase, Experiment, MAIN_PROCESS, Overrides, Role, Testnet, format_duration,
 };
@@ -55,7 +53,10 @@ pub async fn run(target: &dyn Target, args: &CrashPointsArgs) -> Result<ExitCode
     }
     let is_complete = outcome.verdict.phase == Phase::Passed;
     if !is_complete {
-        eprintln!("\n{}\nthe list may be incomplete, because the run did not pass", outcome.summary());
+        eprintln!(
+            "\n{}\nthe list may be incomplete, because the run did not pass",
+            netsplit_report::summary(&outcome)
+        );
     }
     let json = json!({ "testnet": testnet.name, "isComplete": is_complete, "nodes": outcome.crash_points });
     run::print_result(args.json, &json, &text(&outcome.crash_points));

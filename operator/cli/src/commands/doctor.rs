@@ -1,8 +1,8 @@
 //! `netsplit doctor`: checks whether testnets can run on the target.
 
 use anyhow::Result;
-use netsplit_engine::table;
 use netsplit_plan::experiment::ExitCode;
+use netsplit_report::table;
 
 use crate::{
     cli::JsonArgs,

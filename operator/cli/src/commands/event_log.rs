@@ -1,11 +1,8 @@
 //! Records the events of a run, so that an outcome can be built if the run is interrupted or stops with an
 //! error.
 
-use netsplit_engine::{
-    outcome::{FaultOutcome, NodeOutcome, RunOutcome},
-    software::Ran,
-    unix_ms,
-};
+use netsplit_engine::unix_ms;
+use netsplit_outcome::{FaultOutcome, NodeOutcome, Ran, RunOutcome};
 use netsplit_plan::{
     Hang,
     experiment::{Phase, Problem, TimelineEvent, TimelineKind, Verdict},
@@ -66,7 +63,7 @@ impl EventLog {
             dropped: fault.dropped,
             proven: fault.state == "proven",
             evidence: fault.evidence.clone(),
-            recovery: netsplit_engine::outcome::Recovery::default(),
+            recovery: netsplit_outcome::Recovery::default(),
         };
         let node = |node: &Node| NodeOutcome {
             name: node.name.clone(),

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use netsplit_cli_base::errors::already_exists;
-use netsplit_engine::table;
+use netsplit_report::table;
 use serde_json::{Value, json};
 
 use crate::{

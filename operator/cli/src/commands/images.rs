@@ -1,9 +1,10 @@
 //! `netsplit images`: lists and changes this machine's cache of images.
 
 use anyhow::{Result, ensure};
-use netsplit_engine::{outcome::mebibytes, software::short_digest, table};
 use netsplit_host::error_chain;
 use netsplit_images::{Cache, Error, Listed, Source, Sources};
+use netsplit_outcome::short_digest;
+use netsplit_report::{mebibytes, table};
 use serde_json::json;
 
 use crate::{

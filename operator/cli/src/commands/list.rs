@@ -1,8 +1,8 @@
 //! `netsplit list`: prints one line for each testnet, whether it is running or not.
 
 use anyhow::Result;
-use netsplit_engine::table;
 use netsplit_proto::control::Testnet as State;
+use netsplit_report::table;
 use serde::Serialize;
 use serde_json::json;
 

@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use futures::TryStreamExt as _;
-use netsplit_engine::outcome::RunOutcome;
+use netsplit_outcome::RunOutcome;
 use netsplit_plan::experiment::{ExitCode, Phase, Problem, Reason};
 use netsplit_proto::control::{ExperimentEvent, Testnet as State};
 use netsplit_report::{
@@ -408,7 +408,7 @@ impl<'a> Run<'a> {
         }
         let other_report = report.filter(|_| !has_report);
         match self.options.output {
-            Output::Text => print_verdict(&format!("\n{}", outcome.summary().trim_end())),
+            Output::Text => print_verdict(&format!("\n{}", netsplit_report::summary(&outcome).trim_end())),
             Output::Json => print_verdict(
                 &serde_json::to_string_pretty(&Printed {
                     outcome: outcome.brief(),
@@ -416,7 +416,7 @@ impl<'a> Run<'a> {
                 })
                 .context("cannot write the verdict as JSON")?,
             ),
-            Output::Stderr => say(&format!("\n{}", outcome.summary())),
+            Output::Stderr => say(&format!("\n{}", netsplit_report::summary(&outcome))),
             Output::Progress | Output::Quiet => {}
         }
         Ok(Finished { outcome, has_report, other_report, first_start: self.first_start.lasted })

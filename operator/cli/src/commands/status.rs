@@ -3,11 +3,10 @@
 mod processes;
 
 use anyhow::Result;
-use netsplit_engine::{
-    software::{short_digest, with_overlay},
-    table, unix_ms,
-};
+use netsplit_engine::unix_ms;
+use netsplit_outcome::{short_digest, with_overlay};
 use netsplit_proto::control::{Fault, LinkCounts, Node, Testnet};
+use netsplit_report::table;
 use netsplit_spec::{Feature, ports::API_PORT};
 use serde_json::{Value, json};
 

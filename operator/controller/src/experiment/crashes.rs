@@ -7,7 +7,7 @@ use futures::future::join_all;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::{Api, api::LogParams};
 use netsplit_backend_kubernetes::{LogLine, NODE_CONTAINER, Pods};
-use netsplit_engine::outcome::{NodeLog, RunOutcome};
+use netsplit_outcome::{NodeLog, RunOutcome};
 use netsplit_plan::experiment::{ExitCause, ExitEvent, Problem};
 use tokio::{sync::watch, time::timeout};
 
@@ -141,7 +141,7 @@ mod tests {
 
     use http::{Request, Response};
     use kube::{Client, client::Body};
-    use netsplit_engine::outcome::sample;
+    use netsplit_outcome::sample;
     use serde_json::json;
 
     use super::*;
@@ -187,7 +187,10 @@ mod tests {
         outcome.exits = vec![serde_json::from_value(exit).unwrap()];
         let (_kubelet, pods) = watch::channel(Pods::default());
         explain(&mut outcome, &api(), pods).await;
-        assert!(outcome.summary().contains(&format!("{node} (exited (2)) logged:\n  one\n  two\n")));
+        assert!(
+            netsplit_report::summary(&outcome)
+                .contains(&format!("{node} (exited (2)) logged:\n  one\n  two\n"))
+        );
     }
 
     #[test]

@@ -4,10 +4,8 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{Api, Resource as _, ResourceExt as _, runtime::events::EventType};
-use netsplit_engine::{
-    experiment::{Progress, run},
-    outcome::RunOutcome,
-};
+use netsplit_engine::experiment::{Progress, run};
+use netsplit_outcome::RunOutcome;
 use netsplit_plan::experiment::{Phase, Problem, Reason, State, TimelineKind, Verdict};
 use netsplit_spec::crd::Experiment;
 use tokio::sync::mpsc;
@@ -120,7 +118,11 @@ impl End {
     fn of(outcome: RunOutcome) -> Self {
         let json = slim::to_json(&outcome)
             .inspect_err(|error| tracing::error!(%error, "cannot write the outcome as JSON"));
-        Self { summary: Some(outcome.summary()), outcome: json.ok(), verdict: outcome.verdict }
+        Self {
+            summary: Some(netsplit_report::summary(&outcome)),
+            outcome: json.ok(),
+            verdict: outcome.verdict,
+        }
     }
 
     /// Creates the result of a run that ended before it reached a verdict of its own.

@@ -6,13 +6,13 @@ use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{Api, runtime::events::EventType};
 use netsplit_backend::NodeState;
 use netsplit_backend_kubernetes::{KubernetesBackend, Trouble, Troubles};
-use netsplit_engine::software::Ran;
 use netsplit_engine::{
     Session,
     links::{LinkSummary, SeenLink},
     unix_ms,
 };
 use netsplit_observe::NodeView;
+use netsplit_outcome::Ran;
 use netsplit_plan::Hang;
 use netsplit_spec::crd::{
     Condition, LinkStatus, LinksStatus, Progress, Testnet, TestnetStatus, set_condition, set_progress,

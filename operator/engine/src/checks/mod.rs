@@ -12,6 +12,7 @@ use anyhow::{Context as _, Result};
 use futures::future::join_all;
 use netsplit_chain_api::Inspector;
 use netsplit_load::Keeping;
+use netsplit_outcome::{RunOutcome, ScriptOutput};
 use netsplit_plan::experiment::{Checked, Observed, Round, Sample, State};
 use netsplit_spec::{
     ValidExpectation, ValidExperiment,
@@ -23,9 +24,7 @@ use self::{logs::Logs, of_chain::Walk, script::Output};
 use crate::{
     Session,
     collectors::{Collector, Snapshot},
-    network,
-    outcome::{RunOutcome, ScriptOutput},
-    unix_ms,
+    network, unix_ms,
 };
 
 /// The pause between two samples of a node's metrics. `ROUND_PAUSE` is the pause between two rounds of a

@@ -4,50 +4,27 @@ use netsplit_backend::{
     NodeStatus,
     interposer::points::{Phase, Survey, Tally},
 };
+use netsplit_outcome::{ListedPoint, ListedPoints};
 use netsplit_plan::{
     NodeIndex,
     experiment::{DiskCall, State},
 };
-use netsplit_spec::{CallKind, CrashPhase, FaultKind, ValidFault};
-use serde::{Deserialize, Serialize};
+use netsplit_spec::{CrashPhase, FaultKind, ValidFault};
 
 use super::{disk_call, listener_phase};
 use crate::collectors::Snapshot;
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ListedPoints {
-    pub node: String,
-    /// The points, in the order of the phases, and then in that of their first calls.
-    pub points: Vec<ListedPoint>,
-    /// The number of calls whose points are left out, because there were too many.
-    pub unlisted_calls: u64,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ListedPoint {
-    pub phase: CrashPhase,
-    pub process: String,
-    pub call: CallKind,
-    /// A pattern without the numbers and hashes of the path.
-    pub path: String,
-    /// How often the call came in this phase.
-    pub calls: u64,
-}
-
-impl ListedPoints {
-    pub(super) fn of(status: &NodeStatus) -> Option<Self> {
-        let reports = &status.runs.interposed.as_ref()?.status.crash;
-        let of_phase = |phase: CrashPhase| {
-            let own = reports.survey.iter().filter(move |(seen, _)| *seen == listener_phase(phase));
-            own.map(move |(_, Tally { call, count })| {
-                let DiskCall { process, call, path, .. } = disk_call(call);
-                ListedPoint { phase, process, call, path, calls: *count }
-            })
-        };
-        let points = CrashPhase::ALL.into_iter().flat_map(of_phase).collect();
-        Some(Self { node: status.name.clone(), points, unlisted_calls: reports.unlisted })
-    }
+pub(super) fn points_of(status: &NodeStatus) -> Option<ListedPoints> {
+    let reports = &status.runs.interposed.as_ref()?.status.crash;
+    let of_phase = |phase: CrashPhase| {
+        let own = reports.survey.iter().filter(move |(seen, _)| *seen == listener_phase(phase));
+        own.map(move |(_, Tally { call, count })| {
+            let DiskCall { process, call, path, .. } = disk_call(call);
+            ListedPoint { phase, process, call, path, calls: *count }
+        })
+    };
+    let points = CrashPhase::ALL.into_iter().flat_map(of_phase).collect();
+    Some(ListedPoints { node: status.name.clone(), points, unlisted_calls: reports.unlisted })
 }
 
 /// Tells a node's listeners how many of its starts have ended with a new block, and what its next start is.

@@ -1,11 +1,10 @@
 //! Formats a comparison for the terminal, and as Markdown for a pull request.
 
-use netsplit_engine::table;
-
 use super::{
     Answer, Compared, Comparison, Experiment, Finding,
     statistic::{Change, LEAST_RUNS},
 };
+use crate::table;
 use crate::{figures::Spread, markdown, tally::Tally};
 
 const COLUMNS: [&str; 6] = ["EXPERIMENT", "FIGURE", "OLD", "NEW", "CHANGE", "FINDING"];

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use netsplit_engine::outcome::sample;
+use netsplit_outcome::sample;
 use proptest::{collection::vec, prelude::*};
 use serde_json::{Value, json};
 
@@ -202,7 +202,7 @@ fn runs_that_are_compared_with_themselves_pass_no_gate() {
 fn reports_are_found_below_a_folder_and_a_copy_is_no_further_run() {
     let dir = tempfile::tempdir().unwrap();
     for (folder, started_ms) in [("1", 1), ("deeper/2", 2), ("copy", 2)] {
-        let outcome = netsplit_engine::outcome::RunOutcome { started_ms, ..sample::passed() };
+        let outcome = netsplit_outcome::RunOutcome { started_ms, ..sample::passed() };
         crate::prepare(&dir.path().join(folder), &[]).unwrap();
         crate::write(&dir.path().join(folder), &outcome, &crate::about::tests::about(), &[]).unwrap();
     }

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use netsplit_engine::outcome::{RunOutcome, sample};
 use netsplit_explore::{Search, sweep::Sweep};
+use netsplit_outcome::{RunOutcome, sample};
 use serde_json::{Value, json};
 
 use super::*;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use netsplit_engine::log_text::split_tag;
+use netsplit_backend::split_tag;
 use netsplit_plan::experiment::ProcessExit;
 
 use super::{COMPARED_WIDTH, PANIC_STARTS, is_error, plain};

@@ -8,9 +8,9 @@ mod tests;
 use std::{collections::BTreeSet, fs, path::Path, time::Duration};
 
 use anyhow::{Context as _, Result};
-use netsplit_engine::{outcome::RunOutcome, software::Ran};
 use netsplit_explore::{Failure, Finding, Stage};
 use netsplit_host::shell::quoted;
+use netsplit_outcome::RunOutcome;
 use netsplit_plan::experiment::{ExitCause, Facts, Reason};
 use netsplit_spec::format_duration;
 use serde::Deserialize;
@@ -71,7 +71,7 @@ struct About {
 pub(super) fn render(finding: &Finding, setup: &Setup, dir: &Path) -> Result<String> {
     let Run { about, outcome } = Run::read(dir)?;
     let (title, expected) = title_and_expectation(&finding.failure);
-    let versions: Vec<_> = outcome.software.iter().map(Ran::row).collect();
+    let versions: Vec<_> = outcome.software.iter().map(crate::rows::software).collect();
     let shows_ids = finding.failure.symptom.reason == Reason::Fork;
     let settings = finding.case.variation.lines();
     let settings = (!settings.is_empty())
@@ -92,7 +92,7 @@ pub(super) fn render(finding: &Finding, setup: &Setup, dir: &Path) -> Result<Str
             if shows_ids { IDS } else { "" }
         ),
         "## Versions and setup".to_owned(),
-        [table(&Ran::COLUMNS, &versions).trim_end().to_owned()]
+        [table(&crate::rows::SOFTWARE_COLUMNS, &versions).trim_end().to_owned()]
             .into_iter()
             .chain(remarks(&outcome))
             .collect::<Vec<_>>()

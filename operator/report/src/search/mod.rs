@@ -11,8 +11,8 @@ mod page;
 use std::time::Duration;
 
 use anyhow::Result;
-use netsplit_engine::outcome::RunOutcome;
 use netsplit_explore::{Finding, Kind, Programs, Search, Stage};
+use netsplit_outcome::RunOutcome;
 use netsplit_plan::experiment::{ExitCode, Outcome, Phase};
 use netsplit_spec::{MAIN_PROCESS, format_duration, secrets::Secrets};
 use serde_json::{Value, json};

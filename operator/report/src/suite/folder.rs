@@ -54,7 +54,7 @@ pub fn is_ours(json: &Value) -> bool {
 mod tests {
     use std::fs;
 
-    use netsplit_engine::outcome::sample;
+    use netsplit_outcome::sample;
 
     use super::{super::tests::interrupted, *};
     use crate::about::tests::about;

@@ -12,7 +12,7 @@ mod summary;
 use std::{collections::BTreeMap, path::PathBuf};
 
 use anyhow::{Context as _, Result};
-use netsplit_engine::outcome::RunOutcome;
+use netsplit_outcome::RunOutcome;
 use quick_junit::TestSuite;
 use serde_json::{Value, json};
 
@@ -228,7 +228,7 @@ fn seconds(ms: Option<u64>) -> String {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use netsplit_engine::outcome::sample;
+    use netsplit_outcome::sample;
     use netsplit_plan::experiment::ExitCode;
 
     use super::*;

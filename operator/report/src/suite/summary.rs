@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use netsplit_engine::table;
-
 use super::{Entry, Suite, seconds, version};
+use crate::table;
 use crate::{about, markdown};
 
 const COLUMNS: [&str; 5] = ["EXPERIMENT", "VERDICT", ">PASSED", ">TIME", "WHY"];

@@ -13,9 +13,9 @@ use indicatif::DecimalBytes;
 use netsplit_builtin::files::{File, Files, ask_all};
 use netsplit_chain_api::ClientError;
 use netsplit_cli_base::targets::{self, Target};
-use netsplit_engine::table;
 use netsplit_host::Usage;
 use netsplit_plan::{PlannedNode, plan_testnet};
+use netsplit_report::table;
 use netsplit_spec::{Chain, Role};
 use serde::Serialize;
 

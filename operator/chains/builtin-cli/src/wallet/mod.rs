@@ -19,9 +19,9 @@ use netsplit_cli_base::{
     targets::{self, Found, Target},
 };
 use netsplit_core::{Action, Address, Hash, ledger::LockState};
-use netsplit_engine::table;
 use netsplit_host::Usage;
 use netsplit_plan::{PlannedNode, TestnetPlan, plan_testnet};
+use netsplit_report::table;
 use serde::Serialize;
 use serde_json::json;
 

@@ -2,8 +2,8 @@
 
 use jiff::Timestamp;
 use netsplit_builtin::wallet::{Found, Pending};
-use netsplit_engine::table;
 use netsplit_proto::ledger::{Amount, Event, Holdings, Lock, Offer, Token, Transaction};
+use netsplit_report::table;
 
 fn lines(facts: impl IntoIterator<Item = (&'static str, String)>) -> String {
     let given = facts.into_iter().filter(|(_, text)| !text.is_empty());

@@ -9,7 +9,7 @@ mod transactions;
 use std::path::Path;
 
 use anyhow::Result;
-use netsplit_engine::table;
+use netsplit_report::table;
 use netsplit_spec::bundled::{self, Bundled};
 use serde_json::{Value, json};
 

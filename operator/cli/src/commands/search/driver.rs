@@ -8,8 +8,8 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use futures::{StreamExt as _, stream::FuturesUnordered};
-use netsplit_engine::outcome::RunOutcome;
 use netsplit_explore::{Event, Finding, Generator, Job, Limits, Measured, Purpose, Search, Style, Trial};
+use netsplit_outcome::RunOutcome;
 use netsplit_plan::experiment::{ExitCode, Phase, Reason};
 use netsplit_report::{
     logs::crash_lines,

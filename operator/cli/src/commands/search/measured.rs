@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use netsplit_engine::outcome::{FaultOutcome, Point, RunOutcome};
 use netsplit_explore::{HeadSample, Heads, Measured, MeasuredFault, SeenCalls};
+use netsplit_outcome::{FaultOutcome, Point, RunOutcome};
 use netsplit_plan::experiment::ExitCause;
 
 pub(super) fn measured(

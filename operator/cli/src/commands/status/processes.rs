@@ -1,7 +1,7 @@
 //! The part of `netsplit status` that shows the processes of nodes with sidecars.
 
-use netsplit_engine::{outcome::mebibytes, table};
 use netsplit_proto::control::{Node, Process};
+use netsplit_report::{mebibytes, table};
 use serde_json::{Value, json};
 
 /// Returns a table of the processes whose state is known, or an empty string if there are none.

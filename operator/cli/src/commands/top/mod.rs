@@ -12,8 +12,8 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use futures::{StreamExt as _, stream};
-use netsplit_engine::table;
 use netsplit_live_view::snapshot::Snapshot;
+use netsplit_report::table;
 use ratatui::{
     DefaultTerminal,
     crossterm::event::{self, Event},

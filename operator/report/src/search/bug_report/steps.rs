@@ -1,7 +1,7 @@
 //! Describes the faults that a run has applied, in terms of signals, packets and system calls.
 
-use netsplit_engine::outcome::{Crash, FaultOutcome, PowerLoss, RunOutcome};
 use netsplit_explore::Failure;
+use netsplit_outcome::{Crash, FaultOutcome, PowerLoss, RunOutcome};
 use netsplit_plan::experiment::{ExitCause, Reason, TimelineKind};
 use netsplit_spec::{CrashPhase, DiskErrors, Experiment, Fault, FaultId, FaultKind, format_duration};
 

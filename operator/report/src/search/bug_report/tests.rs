@@ -1,5 +1,5 @@
-use netsplit_engine::outcome::{FaultOutcome, LostFile, LostKind, PowerLoss, sample};
 use netsplit_explore::{Case, Limits, Search, Trial};
+use netsplit_outcome::{FaultOutcome, LostFile, LostKind, PowerLoss, Ran, sample};
 use netsplit_plan::{
     Hang,
     experiment::{ExitCode, TimelineKind},
