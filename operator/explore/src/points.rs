@@ -86,8 +86,8 @@ impl Point {
         self.misses > 0 && !self.is_tried()
     }
 
-    /// Returns the kind for the next run. A kill leaves the same files before and after a sync, so such a point
-    /// begins with a power loss.
+    /// Returns the kind for the next run. The kinds alternate. A kill leaves the same files before and after a sync,
+    /// so such a point begins with a power loss.
     pub(crate) fn next_kind(&self, kinds: &[Kind]) -> Option<Kind> {
         let first = if self.call == CallKind::Sync { Kind::PowerOffPoints } else { Kind::KillPoints };
         let left = kinds.iter().copied().filter(|kind| !self.failed.contains(kind));
