@@ -2,9 +2,8 @@
 //! stream. It also reads each node's older blocks again, once, and the results of their transactions.
 
 mod results;
-mod stuck;
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use netsplit_chain_api::Reread;
@@ -18,11 +17,10 @@ use tokio::{
     time::{Instant, sleep, timeout, timeout_at},
 };
 
-use self::{results::Results, stuck::StuckNodes};
+use self::results::Results;
 use crate::{
     Session,
     collectors::{Collector, Snapshot},
-    unix_ms,
 };
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
@@ -40,7 +38,8 @@ pub(crate) struct Audit {
     /// The single audit of a node that is stuck, which may be so because it has executed a block differently. The
     /// run would otherwise find that only after all of its limits have expired.
     of_one: Option<Auditor>,
-    stuck: StuckNodes,
+    /// When the standstill began for which each node was last audited by itself.
+    audited: BTreeMap<usize, u64>,
 }
 
 impl Collector for Audit {
@@ -52,13 +51,14 @@ impl Collector for Audit {
         }
         // Answers from the baseline say nothing about the end of the run.
         self.of_all = None;
-        self.stuck.see(unix_ms(), &snapshot.views, |node| state.may_audit(node));
         if let Some(auditor) = &mut self.of_one {
             let is_excused = auditor.node.is_some_and(|node| !state.may_audit(node));
             observed.audit = auditor.answers().filter(|_| !is_excused);
             self.of_one.take_if(|_| is_excused || observed.audit.is_some());
         } else {
-            self.of_one = self.stuck.take().map(|node| Auditor::start(snapshot, Some(node)));
+            let mut stuck = state.stuck_nodes();
+            let new = stuck.find(|(node, since_ms)| self.audited.insert(*node, *since_ms) != Some(*since_ms));
+            self.of_one = new.map(|(node, _)| Auditor::start(snapshot, Some(node)));
         }
     }
 }

@@ -314,6 +314,7 @@ impl Watch {
                 is_mute: news.view.is_mute(crate::now_ms()),
                 is_silent: news.view.is_silent(crate::now_ms()),
                 answered_at_ms: news.view.answered_at_ms,
+                answered_height: news.view.told_final_height,
                 final_height: news.view.final_height,
                 read_until_ms: news.view.read_until_ms(),
                 unread_head: news.view.unread_head(),

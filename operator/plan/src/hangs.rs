@@ -6,7 +6,10 @@ use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use crate::experiment::{CpuWait, Problem, Reason, limits::STOPPED_MS, log::seconds};
+use crate::{
+    experiment::{CpuWait, Problem, Reason, limits::STOPPED_MS, log::seconds},
+    standstill::Standstill,
+};
 
 /// A node hangs once its peers have gone on without it for this many block times, and for [`STOPPED_MS`].
 const HANG_BLOCKS: u64 = 5;
@@ -45,15 +48,6 @@ pub struct Pulse<'a> {
     pub cpu_wait: CpuWait,
 }
 
-/// A node that is mute or behind its peers, and has not moved since that began.
-#[derive(Clone, Copy, Debug)]
-struct Suspect {
-    head: u64,
-    since_ms: u64,
-    answered_at_ms: Option<u64>,
-    cpu_wait: CpuWait,
-}
-
 #[derive(Debug, Default)]
 pub struct HangDetector {
     now_ms: u64,
@@ -61,7 +55,8 @@ pub struct HangDetector {
     /// The highest head of any node.
     top: u64,
     top_rose_at_ms: u64,
-    suspects: BTreeMap<String, Suspect>,
+    /// The nodes that are mute or behind their peers.
+    suspects: BTreeMap<String, Standstill>,
 }
 
 impl HangDetector {
@@ -75,14 +70,12 @@ impl HangDetector {
         self.now_ms = now_ms;
         self.nodes = pulses.len();
         let suspect = |&Pulse { node, head, answered_at_ms, cpu_wait, .. }: &Pulse<'_>| {
-            let mut suspect =
-                Suspect { head, since_ms: now_ms, answered_at_ms, cpu_wait: CpuWait::default() };
-            if let Some(earlier) = self.suspects.get(node).filter(|earlier| earlier.head == head) {
-                suspect.since_ms = earlier.since_ms;
-                suspect.cpu_wait = earlier.cpu_wait;
-                suspect.cpu_wait += cpu_wait;
-            }
-            (node.to_owned(), suspect)
+            let suspect = Standstill::next(self.suspects.get(node).copied(), head, now_ms, answered_at_ms);
+            // The wait is from before this observation.
+            (
+                node.to_owned(),
+                if suspect.since_ms < now_ms { suspect.with_wait(now_ms, cpu_wait) } else { suspect },
+            )
         };
         self.suspects =
             pulses.iter().filter(|pulse| pulse.head < top || pulse.is_mute).map(suspect).collect();
@@ -111,8 +104,8 @@ impl HangDetector {
         hangs.filter(|hang| hang.silent).take(MAX_LISTED).collect()
     }
 
-    fn describe(&self, node: &str, suspect: &Suspect) -> Hang {
-        let Suspect { head, since_ms, answered_at_ms, cpu_wait } = *suspect;
+    fn describe(&self, node: &str, suspect: &Standstill) -> Hang {
+        let Standstill { height: head, since_ms, answered_at_ms, cpu_wait, .. } = *suspect;
         let lasted_ms = self.now_ms.saturating_sub(since_ms);
         let silent = answered_at_ms.is_none_or(|at_ms| at_ms + STOPPED_MS <= self.now_ms);
         let what = match answered_at_ms {

@@ -9,19 +9,8 @@
 //! * `expectations/delay.rs` and `expectations/watch.rs` decide when a busy host excuses a missed limit.
 //! * `expectations/pauses.rs` decides how other faults pause a node's time limit.
 //! * `expectations/earlier_turns.rs` decides which turns of a repeated fault are judged.
+//! * `experiment/` is the state machine, with a folder for each of its three stages.
 //! * `experiment/limits.rs` has the limits that make a run Invalid.
-//! * `experiment/pace.rs` estimates the chain's usual pause between blocks.
-//! * `experiment/triggers.rs` decides when a fault begins.
-//! * `experiment/history.rs` and `experiment/reach.rs` know which nodes are suspended, cut off or unwatched.
-//! * `experiment/block_time.rs` knows when a block can have become final.
-//! * `experiment/evidence.rs` and `experiment/final_audit.rs` define what it takes to pass.
-//! * `experiment/stops.rs` decides when a node has stopped following the chain, or hangs.
-//! * `experiment/outcome.rs` has the precedence among the problems of a run.
-//! * `experiment/proven_misses.rs` decides when a miss stays Failed after a later problem.
-//! * `experiment/listeners.rs` decides when the interception of system calls makes a run Invalid.
-//! * `experiment/send_errors.rs` decides which refused transactions count against the chain.
-//! * `experiment/acceptance.rs` decides whether the load has reached the chain.
-//! * `experiment/verdict.rs` maps a verdict to its exit code.
 //! * `hangs.rs` decides when a node hangs without a fault.
 //! * `expected.rs` computes what a link should measure.
 //! * `preview/` computes what a dry run shows.
@@ -35,6 +24,7 @@ mod hangs;
 mod links;
 mod preview;
 mod spans;
+mod standstill;
 mod testnet;
 
 pub use faults::*;

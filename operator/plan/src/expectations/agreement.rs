@@ -1,7 +1,11 @@
 //! `agreement`: no two nodes have different final blocks at one height, ever.
 
 use super::{Sides, ruling::Ruling};
-use crate::experiment::{Problem, Reason, agreement::Conflict, evidence::Need, nodes::Nodes, record::Record};
+use crate::experiment::{
+    Problem, Reason,
+    record::{chain::agreement::Conflict, nodes::Nodes, view::Record},
+    rules::evidence::Need,
+};
 
 pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
     if let Some(conflict) = record.agreement.conflict() {
@@ -39,7 +43,7 @@ fn fork_text(conflict: &Conflict, nodes: &Nodes) -> String {
 /// Returns the problem for a fork, with its sides, the last common block, and the faults.
 pub(crate) fn fork(conflict: &Conflict, record: &Record<'_>) -> Problem {
     let Conflict { height, nodes: (first, second), is_next, .. } = conflict;
-    let problem = Problem::new(Reason::Fork, fork_text(conflict, record.nodes));
+    let problem = Problem::new(Reason::Fork, fork_text(conflict, &record.nodes));
     let mut problem = with_sides(problem.on_nodes(record.nodes.names([*first, *second])), conflict, record);
     if *is_next && first != second && record.nodes.list[*first].has_reported(height - 1) {
         problem = problem.reworded(|text| format!("{text}; their last common block is {}", height - 1));

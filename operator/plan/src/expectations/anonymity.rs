@@ -4,7 +4,7 @@ use netsplit_spec::Share;
 use serde::{Deserialize, Serialize};
 
 use super::ruling::Ruling;
-use crate::experiment::{Guesses, Problem, Reason, evidence::Need, record::Record};
+use crate::experiment::{Guesses, Problem, Reason, record::view::Record, rules::evidence::Need};
 
 /// The minimum number of guesses. If there were fewer, one transfer would change the share by more than two
 /// percentage points.

@@ -16,12 +16,14 @@ use serde::{Deserialize, Serialize};
 use super::{delay::Delay, pauses::Pauses, ruling::Ruling};
 use crate::experiment::{
     Branches, NodeObserved, Observed, Problem, Reason,
-    block_time::{Doubt, Fresh, OldBlocks},
-    evidence::Need,
-    history::Condition,
     limits::{UNREAD_MS, UNWATCHED_MS},
     log::{listed, seconds},
-    record::Record,
+    record::{
+        faults::history::Condition,
+        nodes::block_time::{Doubt, Fresh, OldBlocks},
+        view::Record,
+    },
+    rules::evidence::Need,
     span::Span,
 };
 

@@ -5,7 +5,7 @@
 use netsplit_spec::NodeIndex;
 
 use crate::experiment::{
-    Problem, Reason, limits::DELAY_PER_OVERLOAD, log::seconds, record::Record, span::Span,
+    Problem, Reason, limits::DELAY_PER_OVERLOAD, log::seconds, record::view::Record, span::Span,
 };
 
 /// How a time limit was missed.

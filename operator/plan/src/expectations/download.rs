@@ -4,7 +4,9 @@ use netsplit_spec::{Share, format_duration};
 use serde::{Deserialize, Serialize};
 
 use super::{delay::Delay, ruling::Ruling};
-use crate::experiment::{Downloaded, Problem, Reason, Speeds, evidence::Need, record::Record, span::Span};
+use crate::experiment::{
+    Downloaded, Problem, Reason, Speeds, record::view::Record, rules::evidence::Need, span::Span,
+};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Download {

@@ -13,7 +13,7 @@ use netsplit_spec::{FaultId, ValidExpectation, ValidExperiment};
 use serde::{Deserialize, Serialize};
 
 use super::{Judge, Rule};
-use crate::experiment::{ExpectationResult, Outcome, Problem, Reason, log::listed, record::Record};
+use crate::experiment::{ExpectationResult, Outcome, Problem, Reason, log::listed, record::view::Record};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct EarlierTurns {

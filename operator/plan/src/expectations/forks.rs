@@ -4,7 +4,7 @@ use netsplit_spec::{ForkLimits, Share};
 use serde::{Deserialize, Serialize};
 
 use super::ruling::Ruling;
-use crate::experiment::{Branches, Problem, Reason, evidence::Need, record::Record};
+use crate::experiment::{Branches, Problem, Reason, record::view::Record, rules::evidence::Need};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Forks {

@@ -8,12 +8,10 @@ use serde::{Deserialize, Serialize};
 use super::{delay::Delay, pauses::Pauses, ruling::Ruling, watch::Watch};
 use crate::experiment::{
     Observed, Problem, Reason,
-    evidence::Need,
-    history::Condition,
     limits::{GAP_MS, STEP_GAP_MS, UNWATCHED_MS},
     log::seconds,
-    nodes::NodeState,
-    record::Record,
+    record::{faults::history::Condition, nodes::NodeState, view::Record},
+    rules::evidence::Need,
     span::Span,
 };
 
@@ -64,7 +62,7 @@ impl HonestPeer {
     }
 
     pub fn see(&mut self, record: &Record<'_>, observed: &Observed) {
-        let Record { now_ms, nodes, .. } = *record;
+        let (now_ms, nodes) = (record.now_ms, &record.nodes);
         let was_away =
             record.gaps.of_run(Span::at(now_ms)).is_some() || record.step().lasts_ms() > STEP_GAP_MS;
         for one in &mut self.nodes {

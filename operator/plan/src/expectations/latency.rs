@@ -5,7 +5,11 @@ use netsplit_spec::{LatencyLimits, units::format_duration};
 
 use super::{delay::Delay, ruling::Ruling};
 use crate::experiment::{
-    Problem, Reason, evidence::Need, limits::UNWATCHED_MS, load::Window, log::seconds, record::Record,
+    Problem, Reason,
+    limits::UNWATCHED_MS,
+    log::seconds,
+    record::{load::Window, view::Record},
+    rules::evidence::Need,
     span::Span,
 };
 

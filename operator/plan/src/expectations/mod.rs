@@ -35,13 +35,17 @@ use self::{
 };
 use crate::experiment::{
     ExpectationResult, Expected, Observed, Outcome, Problem, Reason, TimelineKind,
-    agreement::Conflict,
-    block_time::{BlockTime, Fresh},
     log::Log,
-    nodes::Nodes,
-    record::Record,
+    record::{
+        chain::agreement::Conflict,
+        nodes::{
+            Nodes,
+            block_time::{BlockTime, Fresh},
+        },
+        view::Record,
+    },
+    rules::stops::Stop,
     span::Span,
-    stops::Stop,
 };
 
 /// The state of one expectation in a run.
@@ -146,8 +150,7 @@ impl Judge {
         self.result.clone().unwrap_or_else(|| undecided().of(&self.text, &self.expected))
     }
 
-    /// Records that the heal of the fault `healed` was requested. Call it before this step's blocks are
-    /// recorded. `height` is the highest final height so far.
+    /// Records that the heal of the fault `healed` was requested. `height` was the highest final height at that time.
     pub fn heal_requested(&mut self, healed: usize, height: u64) {
         self.earlier.judges().for_each(|judge| judge.heal_requested(healed, height));
         if let Rule::Recover(recover) = &mut self.rule {
@@ -183,7 +186,7 @@ impl Judge {
         if let Rule::Check(check) = &mut self.rule { Some(check) } else { None }
     }
 
-    /// Records one step after the baseline. Call it once the record has this step's observations.
+    /// Records one step after the baseline.
     pub fn see(&mut self, record: &Record<'_>, observed: &Observed, fresh: &[Fresh]) {
         self.earlier.judges().for_each(|judge| judge.see(record, observed, fresh));
         match &mut self.rule {
@@ -294,8 +297,7 @@ impl Judge {
         self.watch.is_some() || (self.result.is_none() && self.earlier.are_watching())
     }
 
-    /// Updates the watch. Call it at each step after the baseline, even if the expectation is met. `step_ms`
-    /// is the observed time since the last step.
+    /// Updates the watch, which also goes on if the expectation is met. `step_ms` is the observed time since the last step.
     pub fn see_watch(&mut self, log: &mut Log, record: &Record<'_>, observed: &Observed, step_ms: u64) {
         self.earlier.judges().for_each(|judge| judge.see_watch(log, record, observed, step_ms));
         let Some(watch) = &mut self.watch else { return };

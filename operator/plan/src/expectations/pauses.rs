@@ -4,7 +4,11 @@ use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
 use super::ruling::Ruling;
-use crate::experiment::{Reason, history::Condition, record::Record, span::Span};
+use crate::experiment::{
+    Reason,
+    record::{faults::history::Condition, view::Record},
+    span::Span,
+};
 
 /// The periods that do not count towards one node's limit, in order of time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

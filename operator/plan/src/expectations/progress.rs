@@ -8,12 +8,14 @@ use serde::{Deserialize, Serialize};
 use super::{delay::Delay, ruling::Ruling};
 use crate::experiment::{
     Problem, Reason,
-    block_time::{BlockTime, Doubt, Doubtful},
-    evidence::Need,
-    history::Condition,
     limits::{REPORT_GRACE_MS, UNREAD_MS, UNWATCHED_MS},
     log::seconds,
-    record::Record,
+    record::{
+        faults::history::Condition,
+        nodes::block_time::{BlockTime, Doubt, Doubtful},
+        view::Record,
+    },
+    rules::evidence::Need,
     span::Span,
 };
 
@@ -47,7 +49,7 @@ struct Pause {
 impl Pause {
     /// Returns the pause that has not ended yet.
     fn open(record: &Record<'_>) -> Self {
-        let Record { nodes, now_ms, started_ms, .. } = *record;
+        let (nodes, now_ms, started_ms) = (&record.nodes, record.now_ms, record.started_ms);
         let from = BlockTime::or_start(nodes.advanced, started_ms);
         // The block that ends it may be final already.
         let lag_ms = nodes.poll_lags_ms().max().unwrap_or(0);

@@ -14,12 +14,14 @@ use super::{
 };
 use crate::experiment::{
     Problem, Reason,
-    block_time::{BlockTime, Doubt, Fresh, OldBlocks},
-    evidence::Need,
-    history::Condition,
     limits::{FINAL_AUDIT_MS, REPORT_GRACE_MS, UNWATCHED_MS},
     log::{listed, seconds},
-    record::Record,
+    record::{
+        faults::history::Condition,
+        nodes::block_time::{BlockTime, Doubt, Fresh, OldBlocks},
+        view::Record,
+    },
+    rules::evidence::Need,
     span::Span,
 };
 

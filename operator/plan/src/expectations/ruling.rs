@@ -4,8 +4,8 @@
 use super::{delay::Delay, watch::OpenMiss};
 use crate::experiment::{
     ExpectationResult, Expected, Facts, Outcome, Problem, Reason,
-    evidence::{Evidence, Need},
-    record::Record,
+    record::view::Record,
+    rules::evidence::{Evidence, Need},
 };
 
 pub(super) struct Ruling {

@@ -6,21 +6,29 @@ use netsplit_spec::units::format_duration;
 use serde::{Deserialize, Serialize};
 
 use super::ruling::Ruling;
-use crate::Effect;
-use crate::experiment::{
-    Observed, Problem, Reason,
-    block_time::{Doubt, Fresh, OldBlocks},
-    evidence::Need,
-    faults::FaultState,
-    history::Condition,
-    limits::{
-        FREE_BLOCKS, IN_FLIGHT_HEIGHTS, MUTE_MS, REPORT_GRACE_MS, STOPPED_BLOCKS, STOPPED_MS, UNWATCHED_MS,
+use crate::{
+    Effect,
+    experiment::{
+        FaultState, Observed, Problem, Reason,
+        limits::{
+            FREE_BLOCKS, IN_FLIGHT_HEIGHTS, MUTE_MS, REPORT_GRACE_MS, STOPPED_BLOCKS, STOPPED_MS,
+            UNWATCHED_MS,
+        },
+        log::seconds,
+        record::{
+            faults::{
+                history::Condition,
+                slowdown::{Slowdown, WRITES_IN_A_ROW},
+            },
+            nodes::{
+                NodeState,
+                block_time::{Doubt, Fresh, OldBlocks},
+            },
+            view::Record,
+        },
+        rules::evidence::Need,
+        span::Span,
     },
-    log::seconds,
-    nodes::NodeState,
-    record::Record,
-    slowdown::{Slowdown, WRITES_IN_A_ROW},
-    span::Span,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -199,7 +207,7 @@ fn silent_without_cause_ms(record: &Record<'_>, fault: usize) -> u64 {
 
 /// Returns the disk fault with the longest delay on this node at that time, unless all delays together are
 /// too short to explain a silence.
-fn slowest_disk<'a>(record: &Record<'a>, node: usize, during: Span) -> Option<&'a FaultState> {
+fn slowest_disk<'a>(record: &'a Record<'_>, node: usize, during: Span) -> Option<&'a FaultState> {
     let delay_ms = |fault: &&FaultState| match &fault.plan.effect {
         Effect::Disk(disk) if disk.nodes.contains(&node) => u64::from(disk.delay_ms),
         _ => 0,

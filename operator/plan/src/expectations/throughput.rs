@@ -6,11 +6,10 @@ use super::{
 };
 use crate::experiment::{
     Problem, Reason,
-    evidence::Need,
     limits::{AUDIT_FINALITIES, FINAL_AUDIT_MS, STALE_LOAD_MS},
-    load::Window,
     log::seconds,
-    record::Record,
+    record::{load::Window, view::Record},
+    rules::evidence::Need,
     span::Span,
 };
 

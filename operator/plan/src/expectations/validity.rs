@@ -1,10 +1,14 @@
 //! `validity`: no two nodes ever compute different states after one block.
 
 use super::{Sides, agreement::with_sides, ruling::Ruling};
-use crate::experiment::{Problem, Reason, agreement::Conflict, evidence::Need, nodes::Nodes, record::Record};
+use crate::experiment::{
+    Problem, Reason,
+    record::{chain::agreement::Conflict, nodes::Nodes, view::Record},
+    rules::evidence::Need,
+};
 
 pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
-    let seen = record.validity?;
+    let seen = record.validity.as_ref()?;
     if let Some(conflict) = seen.conflict() {
         return Some(Ruling::failed(states_differ(conflict, record)));
     }
@@ -30,7 +34,7 @@ fn states_text(conflict: &Conflict, nodes: &Nodes) -> String {
 /// Returns the problem for different states. It names their sides only in a testnet with several Chains.
 pub(crate) fn states_differ(conflict: &Conflict, record: &Record<'_>) -> Problem {
     let (first, second) = conflict.nodes;
-    let problem = Problem::new(Reason::StatesDiffer, states_text(conflict, record.nodes));
+    let problem = Problem::new(Reason::StatesDiffer, states_text(conflict, &record.nodes));
     let problem = problem.on_nodes(record.nodes.names([first, second]));
     if record.nodes.chains.is_empty() { problem } else { with_sides(problem, conflict, record) }
 }

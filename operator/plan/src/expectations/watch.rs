@@ -11,7 +11,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{delay::Delay, ruling::Ruling};
 use crate::experiment::{
-    CpuWait, Observed, Problem, Reason, history::Condition, limits::watch_ms, log::seconds, record::Record,
+    CpuWait, Observed, Problem, Reason,
+    limits::watch_ms,
+    log::seconds,
+    record::{faults::history::Condition, view::Record},
 };
 
 /// A miss that an overload explains so far, and that still goes on.

@@ -2,8 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Action;
-use super::verdict::{TimelineEvent, TimelineKind};
+use super::{Action, TimelineEvent, TimelineKind};
 
 /// The maximum number of events that are kept. The verdict is added even if the timeline is full.
 const MAX_EVENTS: usize = 1_000;
@@ -70,7 +69,7 @@ pub(crate) fn seconds(ms: u64) -> String {
 }
 
 /// Formats a range of heights, such as `blocks 3 to 5`.
-pub(super) fn blocks_text(from: u64, to: u64) -> String {
+pub(crate) fn blocks_text(from: u64, to: u64) -> String {
     if from < to { format!("blocks {from} to {to}") } else { format!("block {to}") }
 }
 

@@ -7,7 +7,7 @@ use netsplit_spec::ValidExperiment;
 use serde::{Deserialize, Serialize};
 
 use super::{Observed, Verdict};
-use crate::faults::Effect;
+use crate::Effect;
 
 /// One line of a recording.
 // The tag must stay external: with an internal tag, serde cannot read the maps whose keys are numbers.

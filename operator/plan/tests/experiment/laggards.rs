@@ -1,6 +1,6 @@
 //! A node that falls behind after the last heal.
 
-use netsplit_plan::experiment::{ConductObserved, HostPressure, Observed, Phase, Reason, Verdict};
+use netsplit_plan::experiment::{ConductObserved, HostPressure, Observed, Phase, Reason, State, Verdict};
 use netsplit_spec::ValidExperiment;
 
 use crate::world::{World, experiment};
@@ -165,4 +165,27 @@ fn an_allowed_exit_of_one_node_does_not_let_another_one_stop() {
         "{:?}",
         verdict.reasons()
     );
+}
+
+#[test]
+fn a_node_is_stuck_while_it_answers_with_one_height_and_no_fault_affects_it() {
+    let edit = Box::new(|now: u64, observed: &mut Observed| {
+        // The nodes catch up slowly, stand at two heights in turn, and stand while a fault affects them.
+        observed.nodes[0].answered_height = now / 2_000;
+        observed.nodes[4].answered_height = now / 15_000;
+        observed.nodes[5].answered_height = 0;
+    });
+    let steer = Box::new(|now: u64, state: &mut State| {
+        let stuck: Vec<usize> = state.stuck_nodes().map(|(node, _)| node).collect();
+        match now {
+            9_000 | 16_000 | 19_000 => assert_eq!(stuck, [0; 0], "{now}"),
+            11_000 | 14_000 | 21_000 => assert_eq!(stuck, [4], "{now}"),
+            _ => {}
+        }
+    });
+    let valid = experiment(
+        "faults: [{at: 5s, for: 20s, partition: [[full-1], [validator, full-0]]}]\n  expect: [{agreement: {}}]",
+    );
+    let run = World { edit, steer, ignores_cuts: true, ..World::default() }.run(&valid, &|_| false);
+    assert!(run.ended_at > 21_000);
 }

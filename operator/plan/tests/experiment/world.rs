@@ -14,6 +14,7 @@ const BLOCK: u64 = 500;
 const NODES: usize = 6;
 
 pub type When = Box<dyn Fn(u64) -> bool>;
+pub type Steer = Box<dyn Fn(u64, &mut State)>;
 pub type Edit = Box<dyn Fn(u64, &mut Observed)>;
 
 /// The behaviour of a simulated testnet. Times are milliseconds since the start. By default, the chain is
@@ -82,6 +83,8 @@ pub struct World {
     pub reports_earlier_fault: bool,
     /// A function that changes what is observed at a given time.
     pub edit: Edit,
+    /// A function that the caller applies to the state before the step at a given time.
+    pub steer: Steer,
     /// Whether to check at every eighth step that the state survives being persisted, which takes much longer than
     /// a step. Otherwise, this is checked only where the caller dies.
     pub thorough: bool,
@@ -183,6 +186,7 @@ impl Default for World {
             load_latency_ms: None,
             reports_earlier_fault: false,
             edit: Box::new(|_, _| ()),
+            steer: Box::new(|_, _| ()),
             thorough: true,
             now: Now {
                 faults: Vec::new(),
@@ -278,6 +282,7 @@ impl World {
             observed.other_faults.extend(self.other_fault_at.filter(|at| *at <= now).map(other));
             observed.audit = state.wants_audit().then(|| self.audit(&observed));
             (self.edit)(now, &mut observed);
+            (self.steer)(now, &mut state);
             let (next, actions) = step(&state, EPOCH + now, &observed);
             state = next;
             if (self.thorough && tick % 8 == 0) || crashes(tick) {
@@ -421,6 +426,7 @@ impl World {
                     answered_at_ms: (up && following).then_some(EPOCH + now),
                     outruns_stream: self.outruns_stream && !following,
                     final_height: node.height,
+                    answered_height: node.height,
                     new_blocks,
                     lost_blocks: if now == 8_000 { self.loses_blocks } else { 0 },
                     peers: 5,

@@ -12,7 +12,7 @@ use crate::experiment::{
     Checked, LogLine, LogRead, Problem, Reason,
     limits::{LOG_CAUSE_MS, LOG_END_MS},
     log::{listed, seconds},
-    record::Record,
+    record::view::Record,
     span::Span,
 };
 

@@ -8,7 +8,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{Finding, Step, counted, quoted};
 use crate::experiment::{
-    Checked, Problem, Reason, Sample, history::Condition, limits::UNSAMPLED_MS, log::seconds, record::Record,
+    Checked, Problem, Reason, Sample,
+    limits::UNSAMPLED_MS,
+    log::seconds,
+    record::{faults::history::Condition, view::Record},
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

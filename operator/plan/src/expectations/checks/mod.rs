@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use self::{durability::Durability, log::Log, metric::Metric, query::Query, script::Script};
 use super::{delay::Delay, ruling::Ruling};
 use crate::experiment::{
-    Checked, Observed, Outcome, Problem, Reason, evidence::Need, limits::STEP_GAP_MS, record::Record,
-    span::Span,
+    Checked, Observed, Outcome, Problem, Reason, limits::STEP_GAP_MS, record::view::Record,
+    rules::evidence::Need, span::Span,
 };
 
 /// The number of characters of a pattern, an expression or a command that appear in a check's name.

@@ -8,7 +8,9 @@ use netsplit_spec::{
 use serde::{Deserialize, Serialize};
 
 use super::{Finding, Step, counted, quoted};
-use crate::experiment::{Answer, Checked, Problem, Reason, Round, log::listed, record::Record, span::Span};
+use crate::experiment::{
+    Answer, Checked, Problem, Reason, Round, log::listed, record::view::Record, span::Span,
+};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Query {

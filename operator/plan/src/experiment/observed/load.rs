@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::experiment::latency_histogram::LatencyHistogram;
+use crate::experiment::LatencyHistogram;
 
 /// The number of a load's transfers that were final up to and including the block at this height.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
