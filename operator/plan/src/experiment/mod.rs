@@ -115,6 +115,17 @@ pub enum Action {
     Finish(Verdict),
 }
 
+/// Why a run does not accept further faults or expectations.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NotExtended {
+    #[error("the run has reached its end, so it takes no further fault")]
+    TooLate,
+    #[error("the run has the fault `{0}`, which the extended experiment has moved or left out")]
+    FaultsDiffer(String),
+    #[error("`{0}` cannot be added, because it is not only about faults that are yet to begin")]
+    MissedSteps(String),
+}
+
 /// Returns the initial state of a run.
 pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
     let mut state = State {
@@ -170,6 +181,36 @@ pub fn step(state: &State, now_ms: u64, observed: &Observed) -> (State, Vec<Acti
 }
 
 impl State {
+    /// Takes over the faults and expectations that `experiment` has after those of this run. They are timed, proven and
+    /// judged like the others, and a fault whose time has passed begins with the next step. A refusal changes nothing.
+    ///
+    /// An expectation that has missed a step could pass wrongly, so only a `stall`, `recover` or `converge` about faults
+    /// that have not begun can be added.
+    pub fn extend(&mut self, experiment: &ValidExperiment) -> Result<(), NotExtended> {
+        if self.is_ending() || self.recorder.final_audit.began_ms.is_some() {
+            return Err(NotExtended::TooLate);
+        }
+        let known = &self.recorder.faults;
+        let mut ids = experiment.faults.iter().map(|fault| &fault.id);
+        if let Some(fault) = known.iter().find(|fault| ids.next() != Some(&fault.plan.id)) {
+            return Err(NotExtended::FaultsDiffer(fault.plan.id.clone()));
+        }
+        let has_begun = |n: &usize| known.get(*n).is_some_and(|fault| fault.requested_at_ms.is_some());
+        let judges = self.judges.missing(experiment);
+        for judge in &judges {
+            let faults = judge.undecided_faults();
+            if faults.is_empty() || faults.iter().any(has_begun) {
+                return Err(NotExtended::MissedSteps(judge.result().text));
+            }
+        }
+        let ids = || experiment.faults.iter().skip(known.len()).map(|fault| &fault.id);
+        let picks = experiment.picks.iter().filter(|pick| ids().any(|id| *id == pick.fault));
+        self.notes.extend(picks.map(|pick| picked(pick, &experiment.nodes)));
+        self.recorder.add_faults(experiment);
+        self.judges.add(judges);
+        Ok(())
+    }
+
     /// Replaces the effect of a fault, so that it targets other nodes. Does nothing if the fault has already
     /// been requested.
     pub fn aim(&mut self, fault: usize, effect: Effect) {

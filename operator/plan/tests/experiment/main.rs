@@ -1,5 +1,6 @@
 //! Experiments from their first step to the verdict, in simulated worlds.
 
+mod added_faults;
 mod callers;
 mod checks;
 mod clocks;
