@@ -44,7 +44,7 @@ forbid netsplit-links netsplit-core netsplit-config netsplit-net netsplit-store 
 # It is linked statically and runs in any image: system calls and nothing else.
 forbid netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
 forbid netsplit-interposer netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
-for package in netsplit-{spec,plan,explore,chain-api,ceremony,load,outcome,builtin,builtin-cli,declared,signing,links,observe,node-shim,interposer,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report,cli-base,cli-kubernetes} netsplit; do
+for package in netsplit-{spec,plan,explore,chain-api,ceremony,load,outcome,builtin,builtin-cli,declared,signing,links,observe,node-shim,interposer,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,control,supervisor,report,cli-base,cli-kubernetes} netsplit; do
     forbid "$package" netsplit-net netsplit-store netsplit-chain netsplit-bft netsplit-pow netsplit-vm netsplit-files netsplit-discovery netsplit-node
 done
 # An experiment is driven without a command line, a report page and metrics: those belong to the crates above.
@@ -58,6 +58,10 @@ done
 # What the two backends share belongs in operator/backend/api.
 forbid netsplit-backend-local kube kube-client netsplit-backend-kubernetes
 forbid netsplit-backend-kubernetes netsplit-backend-local
+# Commands are written against a target, and the two targets do not know each other.
+for package in netsplit-{control,cli-base,cli-kubernetes}; do
+    forbid "$package" netsplit-supervisor netsplit-backend-local
+done
 # These parts of the command line compile while the crates for Kubernetes do.
 for package in netsplit-{cli-base,builtin-cli}; do
     forbid "$package" kube kube-client netsplit-backend-kubernetes netsplit-controller
@@ -80,7 +84,7 @@ for package in netsplit-{builtin,declared}; do
     forbid "$package" netsplit-load
 done
 # These know any chain by operator/chains/api alone.
-for package in netsplit-{spec,plan,explore,chain-api,ceremony,load,outcome,observe,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report,cli-base,cli-kubernetes}; do
+for package in netsplit-{spec,plan,explore,chain-api,ceremony,load,outcome,observe,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,control,supervisor,report,cli-base,cli-kubernetes}; do
     forbid "$package" netsplit-builtin netsplit-declared netsplit-signing netsplit-config netsplit-core
 done
 forbid netsplit-declared netsplit-builtin netsplit-config netsplit-core netsplit-backend
@@ -88,13 +92,12 @@ forbid netsplit-declared netsplit-builtin netsplit-config netsplit-core netsplit
 forbid_in operator/cli netsplit-config netsplit-core
 forbid_in operator/chains/builtin-cli netsplit-config
 # What a chain can do is asked of its capabilities, never of its name.
-if grep -rn --include='*.rs' 'Chain::Netsplit' operator/{spec/src/check,spec/src/topology,{plan,explore,observe,backend/{api,local,kubernetes},engine,live-view,web,controller,host,supervisor,report,cli-base}/src} >&2; then
+if grep -rn --include='*.rs' 'Chain::Netsplit' operator/{spec/src/check,spec/src/topology,{plan,explore,observe,backend/{api,local,kubernetes},engine,live-view,web,controller,host,control,supervisor,report,cli-base}/src} >&2; then
     echo "wall broken: these lines branch on a chain's name" >&2
     failed=1
 fi
 # The command line reaches a cluster only through operator/cli-kubernetes.
 forbid_in operator/cli kube k8s-openapi
-forbid_in operator/cli-kubernetes netsplit-backend-local
 # The engine drives any backend, by the Backend trait.
 forbid_in operator/engine kube k8s-openapi nix tonic netsplit-proto
 # A testnet looks the same on every backend.

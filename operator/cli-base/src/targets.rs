@@ -11,8 +11,9 @@ use async_trait::async_trait;
 use clap::ValueEnum;
 use futures::stream::BoxStream;
 use jiff::Timestamp;
-pub use netsplit_backend_local::{Check, CheckStatus};
+pub use netsplit_backend::{Check, CheckStatus};
 use netsplit_chain_api::Connector;
+use netsplit_control::options::Observe;
 use netsplit_engine::changes::Difference;
 use netsplit_host::Usage;
 use netsplit_proto::control::{
@@ -20,7 +21,6 @@ use netsplit_proto::control::{
     RunLoadRequest, Testnet as State,
 };
 use netsplit_spec::{Experiment, Testnet};
-use netsplit_supervisor::options::Observe;
 use serde::Serialize;
 
 use crate::shutdown::Interrupt;

@@ -10,13 +10,13 @@ use kube::{
     api::ListParams,
     runtime::{WatchStreamExt as _, watcher::watch_object},
 };
+use netsplit_control::selector;
 use netsplit_controller::plain::{UNTIL_HEALED, is_over, made_by_hand, of_shape, shape_of};
 use netsplit_engine::faults::Shape;
 use netsplit_host::Usage;
 use netsplit_plan::Effect;
 use netsplit_proto::control::{AddFaultRequest, Fault, HealRequest};
 use netsplit_spec::{Cut, FaultKind, LinkChange, Testnet, crd};
-use netsplit_supervisor::selector;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{api::Cluster, operator, run::object, state::faults_of};

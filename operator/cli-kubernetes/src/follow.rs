@@ -1,12 +1,12 @@
 //! Turns an Experiment's status into the events of a run.
 
 use anyhow::{Context as _, Result};
+use netsplit_control::progress::to_event;
 use netsplit_host::Usage;
 use netsplit_outcome::{FaultOutcome, Recovery, RunOutcome};
 use netsplit_plan::experiment::{TimelineEvent, Verdict};
 use netsplit_proto::control::ExperimentEvent;
 use netsplit_spec::crd::{Experiment, ExperimentStatus};
-use netsplit_supervisor::progress::to_event;
 use serde::Deserialize;
 
 use super::state::of_rfc3339;

@@ -55,6 +55,7 @@ use netsplit_cli_base::{
     shutdown::Interrupt,
     targets::{DoctorEntry, Found, Launched, LogEntry, Logged, Target, TargetKind, Updates, runs_already},
 };
+use netsplit_control::options::Observe;
 use netsplit_controller::object_size;
 use netsplit_host::Usage;
 use netsplit_plan::plan_testnet;
@@ -63,7 +64,6 @@ use netsplit_spec::{
     Testnet,
     crd::{self, SecretFields},
 };
-use netsplit_supervisor::options::Observe;
 
 pub use self::applied_chains::{AppliedChains, ChainLookup};
 use self::{api::Cluster, early_exits::EarlyExits, handle::Applied, operator::FirstReconcile};

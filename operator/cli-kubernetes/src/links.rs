@@ -1,9 +1,9 @@
 //! Reads the link counts and the worst links from a testnet's status.
 
 use netsplit_cli_base::targets::Links;
+use netsplit_control::quality;
 use netsplit_proto::control::{Link, link::Measured};
 use netsplit_spec::crd::{LinkStatus, LinksStatus};
-use netsplit_supervisor::quality;
 
 pub fn read(status: LinksStatus) -> Links {
     let LinksStatus { total, measured, as_asked, cut, worst } = status;

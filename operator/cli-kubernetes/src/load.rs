@@ -11,13 +11,13 @@ use netsplit_cli_base::{
     shutdown::{Interrupt, Interrupted, Signal},
     targets::Updates,
 };
+use netsplit_control::progress::to_progress;
 use netsplit_controller::by_hand::{LEASE, LOAD_MADE_WAY, MARK, Mark};
 use netsplit_engine::LoadSlot;
 use netsplit_host::Usage;
 use netsplit_plan::plan_testnet;
 use netsplit_proto::control::{LoadProgress, RunLoadRequest};
 use netsplit_spec::{Testnet, crd};
-use netsplit_supervisor::progress::to_progress;
 use tokio::{
     sync::mpsc,
     time::{Instant, interval, sleep},

@@ -7,6 +7,7 @@ use futures::{StreamExt as _, stream};
 use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
 use netsplit_backend::NodeState;
 use netsplit_backend_kubernetes::{Sources, pod_address, pod_restarts, pod_state};
+use netsplit_control::quality;
 use netsplit_controller::{
     NO_FIRST_BLOCK, NODES_NOT_LISTENING, SETUP_RUNNING,
     plain::{MADE_BY, UNTIL_HEALED},
@@ -15,7 +16,6 @@ use netsplit_engine::{family, faults::USER};
 use netsplit_plan::{PlannedNode, plan_testnet};
 use netsplit_proto::control::{Fault, Hang, LinkCounts, Node, Process, Testnet as State};
 use netsplit_spec::{FaultKind, crd};
-use netsplit_supervisor::quality;
 
 use super::{
     api::{Cluster, pod_name},

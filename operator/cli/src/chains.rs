@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use netsplit_backend_local::{Check, CheckStatus, LocalConfig};
+use netsplit_backend::{Check, CheckStatus};
+use netsplit_backend_local::LocalConfig;
 use netsplit_builtin::Netsplit;
 use netsplit_chain_api::{ArtifactsError, Chain, Program};
 use netsplit_declared::Declared;

@@ -4,6 +4,7 @@ use std::{os::unix::fs::PermissionsExt as _, pin::Pin, sync::Arc, time::Duration
 
 use anyhow::{Context as _, Result};
 use futures::Stream;
+use netsplit_control::{progress, selector};
 use netsplit_engine::{LoadProgress, Shutdown, faults::Shape};
 use netsplit_proto::control::{
     AddFaultRequest, ChangeRequest, ChangeResponse, DownRequest, DownResponse, EndExperimentRequest,
@@ -21,7 +22,6 @@ use super::{
     experiment::{self, Runs},
     testnet::{self, Testnet},
 };
-use crate::{progress, selector};
 
 /// How often the state is checked for changes to send to watchers.
 const WATCH_EVERY: Duration = Duration::from_millis(100);

@@ -10,6 +10,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
+use netsplit_control::progress;
 use netsplit_engine::{
     experiment::{self, Journal, Progress},
     unix_ms,
@@ -23,7 +24,6 @@ use tokio::sync::mpsc;
 
 use super::memory::OutOfMemory;
 use super::testnet::Testnet;
-use crate::progress;
 
 /// The reason for ending a run early. It is unset until that is requested.
 type EndReason = Arc<OnceLock<String>>;

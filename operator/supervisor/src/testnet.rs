@@ -11,6 +11,7 @@ use futures::FutureExt as _;
 use netsplit_backend::{BackendError, NodeSignal, NodeState, NodeStatus};
 use netsplit_backend_local::{LocalBackend, LocalConfig};
 use netsplit_chain_api::Catalog;
+use netsplit_control::{options::Observe, progress, quality};
 use netsplit_engine::{
     Phase, Session, State,
     changes::{self, Takes},
@@ -40,7 +41,7 @@ use super::{
     members::{Forwards, Members},
     metrics_stack::targets,
 };
-use crate::{CeremonyCache, options::Observe, progress, quality};
+use crate::CeremonyCache;
 
 /// How long the supervisor of a failed testnet keeps running, so that the error can be read.
 pub const FAILED_LINGER: Duration = Duration::from_secs(10);

@@ -19,6 +19,7 @@
 mod backend;
 mod checks;
 mod desired;
+mod doctor;
 mod refusal;
 pub mod rpc;
 mod script_tail;
@@ -37,6 +38,7 @@ pub use backend::{
 };
 pub use checks::{LogAsks, LogSink, PortKind, ScriptExit, ScriptPort, ScriptRequest, ScriptSink};
 pub use desired::{Applier, Desired, Ends, Observed, Parts};
+pub use doctor::{Check, CheckStatus};
 pub use netsplit_interposer as interposer;
 pub use netsplit_node_shim::{
     ProcessFault,

@@ -2,11 +2,10 @@
 
 use std::path::Path;
 
-use netsplit_backend::{BackendError, Refusal};
+use netsplit_backend::{BackendError, Check, CheckStatus, Refusal};
 use netsplit_host::error_chain;
 use netsplit_links::{Family, cuts::Renewal};
 use nix::sys::{statvfs::statvfs, utsname::uname};
-use serde::{Deserialize, Serialize};
 
 use super::{
     backend::LocalBackend,
@@ -26,28 +25,6 @@ const OLDEST_KERNEL: (u32, u32) = (5, 10);
 const MANY_NODES: usize = 100;
 /// The free bytes that a testnet's blocks and logs need.
 const WANTED_DISK: u64 = 1 << 30;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum CheckStatus {
-    Ok,
-    /// The feature works, with a limitation that the detail describes.
-    Warn,
-    /// A testnet cannot run.
-    Fail,
-}
-
-/// The result of one check.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Check {
-    pub name: String,
-    pub status: CheckStatus,
-    /// A description of what the check found.
-    pub detail: String,
-    /// The way to fix the problem. It is empty if the check passed.
-    pub fix: String,
-}
 
 fn check(name: &str, status: CheckStatus, detail: impl Into<String>, fix: &str) -> Check {
     let fix = if status == CheckStatus::Ok { String::new() } else { fix.to_owned() };

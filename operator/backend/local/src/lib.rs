@@ -78,7 +78,7 @@ pub use containers::{
     setup::SetupCommand,
     trial::{TrialFailure, TriedProgram, try_container},
 };
-pub use doctor::{Check, CheckStatus, doctor};
+pub use doctor::doctor;
 pub use files::is_program;
 pub use limits::raise_open_files;
 pub use listener::run_listener;

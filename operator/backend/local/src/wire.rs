@@ -3,7 +3,7 @@
 use std::{net::IpAddr, path::PathBuf, time::Duration};
 
 use netsplit_backend::{
-    ExecExit, Interposition, NodeSignal, NodeStatus, NodeSuspension, Refusal, Upgrade,
+    Check, ExecExit, Interposition, NodeSignal, NodeStatus, NodeSuspension, Refusal, Upgrade,
     interposer::{model::NameRules, protocol::Features},
 };
 use netsplit_links::{Cut, CutEvidence, Family, PeerPorts, emulator::LinksEvidence, shape::LinkUpdate};
@@ -15,7 +15,6 @@ use super::{
         setup::{Ended, SetupCommand},
         trial::Trial,
     },
-    doctor::Check,
     network::Network,
     preflight::Demand,
 };

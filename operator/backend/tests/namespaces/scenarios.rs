@@ -11,8 +11,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use netsplit_backend::{Backend, BackendError, CutState, ExecStdio, Parts as _, Proof};
-use netsplit_backend_local::{CheckStatus, LocalBackend, LocalConfig, doctor};
+use netsplit_backend::{Backend, BackendError, CheckStatus, CutState, ExecStdio, Parts as _, Proof};
+use netsplit_backend_local::{LocalBackend, LocalConfig, doctor};
 use netsplit_links::Family;
 use nix::{sys::signal::Signal, unistd::geteuid};
 use tokio::io::AsyncReadExt;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use netsplit_supervisor::options::Observe;
+use netsplit_control::options::Observe;
 
 use super::{NameArg, SetArgs};
 use crate::units::Duration;

@@ -1,9 +1,9 @@
 //! `netsplit split`, `cut`, `link`, `pause`, `kill`, `power-off` and `heal`: inject and heal manual faults.
 
 use anyhow::Result;
+use netsplit_control::quality;
 use netsplit_proto::control::{AddFaultRequest, HealRequest, Quality, Selector, selector::Side};
 use netsplit_spec::Links;
-use netsplit_supervisor::quality;
 
 use crate::{
     cli::{CutArgs, HealArgs, LinkArgs, PowerOffArgs, QualityArgs, SplitArgs, SuspendArgs, TestnetArg},

@@ -1,10 +1,10 @@
 //! `netsplit links`: shows the configured and the measured quality of each link.
 
 use anyhow::Result;
+use netsplit_control::quality;
 use netsplit_proto::control::{Link, Quality, link::Measured};
 use netsplit_report::table;
 use netsplit_spec::{Share, format_bits, format_duration};
-use netsplit_supervisor::quality;
 use serde_json::{Value, json};
 
 use crate::{

@@ -4,11 +4,11 @@ use std::io::IsTerminal as _;
 
 use anyhow::Result;
 use futures::TryStreamExt as _;
+use netsplit_control::progress::NOT_SENT;
 use netsplit_load::MAX_RATE;
 use netsplit_proto::control::{LatencyBar, LoadProgress, RunLoadRequest};
 use netsplit_report::histogram;
 use netsplit_spec::Feature;
-use netsplit_supervisor::progress::NOT_SENT;
 use serde_json::{Value, json};
 
 use super::screen;

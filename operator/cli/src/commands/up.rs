@@ -4,9 +4,9 @@ use std::{io::IsTerminal as _, time::Duration};
 
 use anyhow::{Result, bail};
 use futures::TryStreamExt as _;
+use netsplit_control::options::Observe;
 use netsplit_proto::control::Testnet as State;
 use netsplit_spec::{Feature, Testnet};
-use netsplit_supervisor::options::Observe;
 
 use super::{apply, page, screen, start, start_timeout::StartTimeout, status};
 use crate::{

@@ -10,6 +10,7 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use netsplit_backend_local::Demand;
+use netsplit_control::options::Observe;
 use netsplit_engine::{
     changes::{self, Takes},
     family,
@@ -20,7 +21,7 @@ use netsplit_host::{
 };
 use netsplit_proto::control::WatchTestnetRequest;
 use netsplit_spec::{Testnet, node_names};
-use netsplit_supervisor::{CeremonyCache, images::Pins, options::Observe};
+use netsplit_supervisor::{CeremonyCache, images::Pins};
 use tokio::process::{Child, Command};
 
 use super::{
@@ -131,7 +132,7 @@ pub async fn resume(name: &str) -> Result<Start> {
         let (lock, latest) = lock_stopped(&dir).await?;
         if latest == kept {
             let observe = Observe::read(&dir)?;
-            observe.check_program()?;
+            netsplit_supervisor::check_prometheus(observe)?;
             observe.check_ports(node_names(&testnet).len())?;
             return Ok(Start { dir, testnet, since, lock, resumes: true, owner: None, observe, pins });
         }

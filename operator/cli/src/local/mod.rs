@@ -21,6 +21,7 @@ use async_trait::async_trait;
 use futures::{StreamExt as _, TryStreamExt as _};
 use netsplit_backend_local::LocalConfig;
 use netsplit_chain_api::Connector;
+use netsplit_control::options::Observe;
 use netsplit_engine::changes::{self, Difference, Takes};
 use netsplit_host::{
     lock,
@@ -31,7 +32,7 @@ use netsplit_proto::control::{
     GetTestnetRequest, HealRequest, LoadProgress, Node, RestartRequest, RunExperimentRequest, RunLoadRequest,
 };
 use netsplit_spec::Testnet;
-use netsplit_supervisor::{CeremonyCache, options::Observe};
+use netsplit_supervisor::CeremonyCache;
 use tonic::{Response, Streaming};
 
 use self::client::Client;
@@ -142,7 +143,7 @@ impl Target for Local {
     }
 
     fn check_observe(&self, observe: Observe) -> Result<()> {
-        observe.check_program()
+        netsplit_supervisor::check_prometheus(observe)
     }
 
     async fn resume(&self, name: &str, interrupt: &Interrupt) -> Result<Launched> {

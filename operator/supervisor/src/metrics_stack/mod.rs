@@ -1,6 +1,7 @@
 //! Writes a testnet's files for Prometheus and Grafana, and runs its Prometheus server.
 
 mod grafana;
+pub mod program;
 mod prometheus;
 pub mod targets;
 

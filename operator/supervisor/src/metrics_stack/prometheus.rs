@@ -18,8 +18,8 @@ use tokio::{
     time::{sleep, timeout},
 };
 
+use super::program::find_prometheus;
 use super::{scrape_seconds, write, write_json};
-use crate::options::find_prometheus;
 
 const ALERTS: &str = include_str!("../../../../charts/netsplit/alerts/rules.yaml");
 const READY_DEADLINE: Duration = Duration::from_secs(45);

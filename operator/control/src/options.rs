@@ -4,20 +4,12 @@
 use std::{
     io::ErrorKind,
     net::{Ipv4Addr, TcpListener},
-    path::PathBuf,
 };
 
 use anyhow::{Context as _, Result};
 use clap::Args;
-use netsplit_backend_local::LocalConfig;
-use netsplit_chain_api::Program;
 use netsplit_host::{Usage, paths::TestnetDir};
 use serde::{Deserialize, Serialize};
-
-use crate::programs;
-
-const REMEDY: &str = "install it with `apt-get install prometheus`, or from https://prometheus.io/download. The live page \
-                      and `netsplit top` need no `--observe`";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Args, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -60,14 +52,6 @@ impl Observe {
             .with_context(|| format!("cannot write {}", file.display()))
     }
 
-    /// Checks that Prometheus is installed if it is needed. Call this before anything is started or removed.
-    pub fn check_program(self) -> Result<()> {
-        if self.prometheus {
-            find_prometheus().map_err(|error| Usage(format!("--observe: {error:#}")))?;
-        }
-        Ok(())
-    }
-
     /// Fails if a port that `--metrics-port` requires is not available.
     pub fn check_ports(self, nodes: usize) -> Result<(), Usage> {
         let Some(first) = self.metrics_port else { return Ok(()) };
@@ -87,16 +71,4 @@ impl Observe {
     pub fn node_port(self, index: usize) -> Option<u16> {
         u16::try_from(usize::from(self.metrics_port?) + 1 + index).ok()
     }
-}
-
-pub fn find_prometheus() -> Result<PathBuf> {
-    let variable = Some("NETSPLIT_PROMETHEUS".to_owned());
-    let program = Program {
-        name: "prometheus".to_owned(),
-        path: None,
-        variable,
-        remedy: REMEDY.to_owned(),
-        knows_version: true,
-    };
-    programs::find(&program, &LocalConfig::new(PathBuf::new())?)
 }
