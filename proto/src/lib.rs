@@ -20,3 +20,17 @@ pub use generated::netsplit::{
 
 /// The compiled descriptors of all protocols, for gRPC reflection.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/netsplit.descriptors.bin"));
+
+/// Shows each value of these enums as the last word of its name, such as `running`.
+macro_rules! shown_as_words {
+    ($($name:ty),*) => {$(
+        impl std::fmt::Display for $name {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                let name = self.as_str_name();
+                f.write_str(&name.rsplit_once('_').map_or(name, |(_, word)| word).to_ascii_lowercase())
+            }
+        }
+    )*};
+}
+
+shown_as_words!(control::TestnetState, control::ProcessState, control::FaultState);

@@ -9,7 +9,7 @@ use std::{
 
 use netsplit_e2e::{Testnet, exit, until};
 use netsplit_proto::{
-    admin::{GetClockRequest, SetClockRequest, admin_client::AdminClient},
+    admin::{GetClockRequest, NodeFaults, admin_client::AdminClient},
     node::{GetStatusRequest, StreamBlocksRequest, node_client::NodeClient},
 };
 use tokio::{runtime::Runtime, time::timeout};
@@ -152,7 +152,7 @@ pub fn a_clock_that_is_reset_from_outside_makes_the_run_invalid(place: &impl Pla
         let left_ms = clock.into_inner().lease_left_ms;
         left_ms > std::mem::replace(&mut earlier_ms, left_ms)
     });
-    witness.0.block_on(admin.set_clock(SetClockRequest::default())).expect("it is set");
+    witness.0.block_on(admin.set_clock(NodeFaults::default())).expect("it is set");
     let (code, outcome) = run.verdict();
     assert_eq!((code, outcome.verdict.phase.as_str()), (exit::INVALID, "Invalid"), "{}", outcome.words());
     assert!(

@@ -13,12 +13,12 @@ use futures::stream::BoxStream;
 use jiff::Timestamp;
 pub use netsplit_backend::{Check, CheckStatus};
 use netsplit_chain_api::Connector;
-use netsplit_control::options::Observe;
+use netsplit_control::{PROTOCOL, options::Observe, progress::RunEvent};
 use netsplit_engine::changes::Difference;
 use netsplit_host::Usage;
 use netsplit_proto::control::{
-    AddFaultRequest, ExperimentEvent, Fault, HealRequest, Link, LoadProgress, Node, RestartRequest,
-    RunLoadRequest, Testnet as State,
+    AddFaultRequest, Fault, HealRequest, Link, LoadProgress, Node, NodeState, RestartRequest, RunLoadRequest,
+    Testnet as State, TestnetState,
 };
 use netsplit_spec::{Experiment, Testnet};
 use serde::Serialize;
@@ -163,7 +163,7 @@ pub trait Handle {
         &self,
         requested: &RequestedExperiment,
         begins_with_testnet: bool,
-    ) -> Result<Updates<ExperimentEvent>>;
+    ) -> Result<Updates<RunEvent>>;
 
     /// Asks the run to end early. Returns whether its events will still end with a verdict.
     async fn end_run(&self, _reason: &str) -> Result<bool> {
@@ -286,9 +286,22 @@ impl Found {
         &self.state.name
     }
 
+    /// Fails if the testnet's supervisor speaks another version of the protocol. It would also judge by other rules.
+    pub fn controllable(self) -> Result<Self> {
+        let name = self.name();
+        if self.state.protocol == PROTOCOL {
+            return Ok(self);
+        }
+        Err(Usage(format!(
+            "testnet `{name}` runs under another release of netsplit: `netsplit stop {name}` and `netsplit start {name}` \
+             resume it with its data under this one"
+        ))
+        .into())
+    }
+
     /// Returns whether the testnet has neither failed nor begun to shut down.
     pub fn is_alive(&self) -> bool {
-        !matches!(self.state.state.as_str(), "failed" | "stopping")
+        !matches!(self.state.state(), TestnetState::Failed | TestnetState::Stopping)
     }
 }
 
@@ -336,7 +349,7 @@ pub async fn find(target: &dyn Target, name: Option<&str>) -> Result<Found> {
     let place = target.place();
     if let Some(name) = name {
         if let Some(found) = target.get(name).await? {
-            return Ok(found);
+            return found.controllable();
         }
         if target.stopped().await?.iter().any(|stopped| stopped == name) {
             let wrong = format!("testnet `{name}` is stopped: `netsplit start {name}` resumes it");
@@ -347,7 +360,7 @@ pub async fn find(target: &dyn Target, name: Option<&str>) -> Result<Found> {
     }
     let mut all = target.all().await?;
     let wrong = match all.len() {
-        1 => return Ok(all.remove(0)),
+        1 => return all.remove(0).controllable(),
         0 => match target.stopped().await?.as_slice() {
             [] => {
                 format!(
@@ -374,7 +387,7 @@ pub fn runs_already(command: &str, name: &str) -> String {
 
 /// Returns whether a local node has exited. A node in a pod, whose `pid` is 0 here, is restarted by Kubernetes.
 pub fn stays_down(node: &Node) -> bool {
-    node.pid != 0 && ["exited", "killed", "failed"].iter().any(|word| node.state.starts_with(word))
+    node.pid != 0 && node.state() == NodeState::Ended
 }
 
 fn names(all: &[Found]) -> String {

@@ -8,6 +8,7 @@ use anyhow::{Context as _, Result, bail};
 use futures::StreamExt as _;
 use kube::runtime::{WatchStreamExt as _, watcher::watch_object};
 use netsplit_controller::plain;
+use netsplit_engine::faults::Stage;
 use netsplit_host::Usage;
 use netsplit_spec::Testnet;
 use tokio::time::timeout;
@@ -47,7 +48,7 @@ async fn until_back(cluster: &Cluster, experiment: &str) -> Result<()> {
             Err(_) => continue,
         };
         let status = object.status.unwrap_or_default();
-        if status.faults.iter().any(|fault| fault.state == "open")
+        if status.faults.iter().any(|fault| Stage::of(fault) == Some(Stage::Open))
             || status.phase.as_deref() == Some("Passed")
         {
             return Ok(());

@@ -7,7 +7,7 @@ use anyhow::Result;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::ResourceExt as _;
 use netsplit_backend_kubernetes::{last_exit, node_container, patcher::is_wrong_patch};
-use netsplit_proto::control::{Node, Testnet as State};
+use netsplit_proto::control::{Node, NodeState, Testnet as State, TestnetState};
 use netsplit_report::logs::{Log, summarize};
 use tokio::time::Instant;
 
@@ -58,10 +58,11 @@ impl EarlyExits {
     /// Makes a node's exit the problem of the state, and marks the state as failed if the node keeps exiting.
     /// Changes nothing once the testnet has been up.
     pub async fn report(&mut self, cluster: &Cluster, mut state: State) -> Result<State> {
-        self.was_up |= state.state == "running";
-        let is_fine =
-            |node: &Node| node.restarts == 0 && matches!(node.state.as_str(), "starting" | "running");
-        let has_ended = matches!(state.state.as_str(), "failed" | "stopping");
+        self.was_up |= state.state() == TestnetState::Running;
+        let is_fine = |node: &Node| {
+            node.restarts == 0 && matches!(node.state(), NodeState::Starting | NodeState::Running)
+        };
+        let has_ended = matches!(state.state(), TestnetState::Failed | TestnetState::Stopping);
         if self.was_up || has_ended || state.nodes.iter().all(is_fine) {
             return Ok(state);
         }
@@ -76,7 +77,7 @@ impl EarlyExits {
         }
         let (cause, lines) = (exits.cause(), exits.lines.as_deref().unwrap_or_default());
         if exits.is_persistent() {
-            "failed".clone_into(&mut state.state);
+            state.set_state(TestnetState::Failed);
         }
         let problem = if is_wrong_patch(&exits.last) {
             format!("{node} cannot start ({cause}){lines}")
@@ -172,7 +173,8 @@ mod tests {
         });
         let node = |index| Node { name: format!("v-{index}"), restarts: 1, ..Node::default() };
         let nodes = (0..nodes).map(node).collect();
-        let state = State { name: "net".to_owned(), state: "starting".to_owned(), nodes, ..State::default() };
+        let state =
+            State { name: "net".to_owned(), state: TestnetState::Starting.into(), nodes, ..State::default() };
         exits.report(&cluster, state).await.unwrap()
     }
 
@@ -184,11 +186,15 @@ mod tests {
             first.problem,
             "v-0 exited (code 2), and Kubernetes restarts it. It logged:\n  no such option"
         );
-        assert_eq!(after(40, exits, mock::pod(4, false), 1).await.state, "starting");
-        assert_eq!(after(30, exits, mock::pod(4, false), 1).await.state, "starting", "it gets another start");
+        assert_eq!(after(40, exits, mock::pod(4, false), 1).await.state(), TestnetState::Starting);
+        assert_eq!(
+            after(30, exits, mock::pod(4, false), 1).await.state(),
+            TestnetState::Starting,
+            "it gets another start"
+        );
         assert_eq!(after(10, exits, mock::pod(4, true), 1).await.problem, "");
         let last = after(1, exits, mock::pod(5, false), 1).await;
-        assert_eq!(last.state, "failed");
+        assert_eq!(last.state(), TestnetState::Failed);
         assert!(last.problem.ends_with("at every start for 81 s. It logged:\n  no such option"), "{last:?}");
     }
 
@@ -197,7 +203,7 @@ mod tests {
         let mut pod = json!(mock::pod(1, true));
         pod["status"]["containerStatuses"][0]["lastState"]["terminated"]["exitCode"] = json!(125);
         let state = after(0, &mut EarlyExits::default(), serde_json::from_value(pod).unwrap(), 2).await;
-        assert_eq!(state.state, "failed");
+        assert_eq!(state.state(), TestnetState::Failed);
         assert_eq!(state.problem, "v-0 cannot start (code 125). It logged:\n  no such option");
     }
 
@@ -206,7 +212,10 @@ mod tests {
         for (was_up, nodes) in [(false, 2), (true, 1)] {
             let exits = &mut EarlyExits { was_up, ..EarlyExits::default() };
             for count in 1..4 {
-                assert_eq!(after(70, exits, mock::pod(count, false), nodes).await.state, "starting");
+                assert_eq!(
+                    after(70, exits, mock::pod(count, false), nodes).await.state(),
+                    TestnetState::Starting
+                );
             }
         }
     }

@@ -15,7 +15,7 @@ use netsplit_controller::plain::{UNTIL_HEALED, is_over, made_by_hand, of_shape, 
 use netsplit_engine::faults::Shape;
 use netsplit_host::Usage;
 use netsplit_plan::Effect;
-use netsplit_proto::control::{AddFaultRequest, Fault, HealRequest};
+use netsplit_proto::control::{AddFaultRequest, Fault, FaultState, HealRequest};
 use netsplit_spec::{Cut, FaultKind, LinkChange, Testnet, crd};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -67,7 +67,8 @@ async fn proof(cluster: &Cluster, name: &str) -> Result<Fault> {
         if status.finished_at.is_some() {
             bail!(status.reasons.join("\n"));
         }
-        if let Some(fault) = faults_of(&object).into_iter().find(|fault| fault.state == "proven") {
+        if let Some(fault) = faults_of(&object).into_iter().find(|fault| fault.state() == FaultState::Proven)
+        {
             return Ok(fault);
         }
     }

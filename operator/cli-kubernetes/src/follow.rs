@@ -1,11 +1,11 @@
 //! Turns an Experiment's status into the events of a run.
 
 use anyhow::{Context as _, Result};
-use netsplit_control::progress::to_event;
+use netsplit_control::progress::RunEvent;
+use netsplit_engine::faults::Stage;
 use netsplit_host::Usage;
 use netsplit_outcome::{FaultOutcome, Recovery, RunOutcome};
 use netsplit_plan::experiment::{TimelineEvent, Verdict};
-use netsplit_proto::control::ExperimentEvent;
 use netsplit_spec::crd::{Experiment, ExperimentStatus};
 use serde::Deserialize;
 
@@ -36,35 +36,29 @@ pub struct Follower {
 impl Follower {
     /// Returns the events that are new in this state of the object. The last event of a run carries the
     /// verdict. Fails if the operator has rejected the experiment.
-    pub fn events_of(&mut self, object: &Experiment) -> Result<Vec<ExperimentEvent>> {
+    pub fn events_of(&mut self, object: &Experiment) -> Result<Vec<RunEvent>> {
         let Some(status) = &object.status else { return Ok(Vec::new()) };
         match status.phase.as_deref() {
             // Only a run that began has a verdict.
             Some("Invalid") if status.started_at.is_none() => Err(Usage(status.reasons.join("\n")).into()),
             _ if status.finished_at.is_some() => self.end(object, status),
             Some("Waiting") => Ok(self.wait(&status.reasons)),
-            _ => self.go_on(status),
+            _ => Ok(self.go_on(status)),
         }
     }
 
-    fn wait(&mut self, reasons: &[String]) -> Vec<ExperimentEvent> {
+    fn wait(&mut self, reasons: &[String]) -> Vec<RunEvent> {
         if self.waits == reasons {
             return Vec::new();
         }
         self.waits = reasons.to_vec();
-        let note = |text: &String| ExperimentEvent {
-            at_ms: self.last_ms,
-            kind: "note".to_owned(),
-            text: text.clone(),
-            ..ExperimentEvent::default()
-        };
-        reasons.iter().map(note).collect()
+        reasons.iter().map(|text| RunEvent::note(self.last_ms, text.clone())).collect()
     }
 
     /// Returns the new events of a run in progress. If its state is unreadable, they are reported when the run ends.
-    fn go_on(&mut self, status: &ExperimentStatus) -> Result<Vec<ExperimentEvent>> {
+    fn go_on(&mut self, status: &ExperimentStatus) -> Vec<RunEvent> {
         let state = status.state.as_deref().and_then(|state| serde_json::from_str::<State>(state).ok());
-        let Some(State { started_ms: since, timeline }) = state else { return Ok(Vec::new()) };
+        let Some(State { started_ms: since, timeline }) = state else { return Vec::new() };
         let timeline = timeline.events.iter();
         let timeline: Vec<_> = timeline
             .map(|event| TimelineEvent { at_ms: event.at_ms.saturating_sub(since), ..event.clone() })
@@ -72,27 +66,22 @@ impl Follower {
         self.new_events(&timeline)
     }
 
-    fn new_events(&mut self, timeline: &[TimelineEvent]) -> Result<Vec<ExperimentEvent>> {
+    fn new_events(&mut self, timeline: &[TimelineEvent]) -> Vec<RunEvent> {
         let fresh = timeline.get(self.events..).unwrap_or_default();
         self.events = self.events.max(timeline.len());
         self.last_ms = fresh.last().map_or(self.last_ms, |last| last.at_ms);
-        fresh.iter().map(to_event).collect()
+        fresh.iter().cloned().map(RunEvent::Timeline).collect()
     }
 
-    fn end(&mut self, object: &Experiment, status: &ExperimentStatus) -> Result<Vec<ExperimentEvent>> {
+    fn end(&mut self, object: &Experiment, status: &ExperimentStatus) -> Result<Vec<RunEvent>> {
         let outcome = match &status.outcome {
             Some(outcome) => {
                 serde_json::from_str(outcome).context("the outcome in the status is malformed")?
             }
             None => without_outcome(object, status)?,
         };
-        let mut events = self.new_events(&outcome.timeline)?;
-        events.push(ExperimentEvent {
-            at_ms: outcome.verdict.lasted_ms,
-            kind: "verdict".to_owned(),
-            text: String::new(),
-            verdict: serde_json::to_string(&outcome).context("cannot write the verdict as JSON")?,
-        });
+        let mut events = self.new_events(&outcome.timeline);
+        events.push(RunEvent::Ended(Box::new(outcome)));
         Ok(events)
     }
 }
@@ -110,7 +99,7 @@ fn without_outcome(object: &Experiment, status: &ExperimentStatus) -> Result<Run
         nodes: Vec::new(),
         dropped: fault.dropped.unsigned_abs(),
         // The status of a healed fault no longer says whether it was proven.
-        proven: fault.state == "proven",
+        proven: Stage::of(fault) == Some(Stage::Proven),
         evidence: fault.evidence.clone(),
         recovery: Recovery::default(),
     };
@@ -162,24 +151,31 @@ mod tests {
         }
     }
 
+    fn only(events: Result<Vec<RunEvent>>) -> TimelineEvent {
+        let events = events.unwrap();
+        let [RunEvent::Timeline(event)] = events.as_slice() else { panic!("{events:?}") };
+        event.clone()
+    }
+
     #[test]
     fn each_event_is_returned_once_and_the_verdict_last() {
         let mut follower = Follower::default();
         assert!(follower.events_of(&object(&serde_json::Value::Null)).unwrap().is_empty());
         let waits = object(&serde_json::json!({ "phase": "Waiting", "reasons": ["waits for testnet net"] }));
-        assert_eq!(follower.events_of(&waits).unwrap()[0].text, "waits for testnet net");
+        assert_eq!(only(follower.events_of(&waits)).text, "waits for testnet net");
         assert!(follower.events_of(&waits).unwrap().is_empty(), "returned already");
-        assert_eq!(follower.new_events(&outcome(2).timeline).unwrap().len(), 2);
+        assert_eq!(follower.new_events(&outcome(2).timeline).len(), 2);
         let again = object(&serde_json::json!({ "phase": "Waiting", "reasons": ["goes on later"] }));
-        assert_eq!(follower.events_of(&again).unwrap()[0].at_ms, outcome(2).timeline[1].at_ms);
+        assert_eq!(only(follower.events_of(&again)).at_ms, outcome(2).timeline[1].at_ms);
         let text = serde_json::to_string(&outcome(3)).unwrap();
         let ended = object(
             &serde_json::json!({ "phase": "Passed", "finishedAt": "2026-01-01T00:00:05Z", "outcome": text }),
         );
         let events = follower.events_of(&ended).unwrap();
-        let [third, verdict] = events.as_slice() else { panic!("{events:?}") };
-        assert_eq!((third.kind.as_str(), third.text.as_str()), ("phase", "event 2"));
-        let outcome: RunOutcome = serde_json::from_str(&verdict.verdict).unwrap();
+        let [RunEvent::Timeline(third), RunEvent::Ended(outcome)] = events.as_slice() else {
+            panic!("{events:?}")
+        };
+        assert_eq!((third.kind, third.text.as_str()), (TimelineKind::Phase, "event 2"));
         assert_eq!((outcome.verdict.phase, outcome.timeline.len()), (Phase::Passed, 3));
     }
 
@@ -196,7 +192,7 @@ mod tests {
             "finishedAt": "2026-01-01T00:00:07.500Z",
         }));
         let events = Follower::default().events_of(&ended).unwrap();
-        let outcome: RunOutcome = serde_json::from_str(&events[0].verdict).unwrap();
+        let [RunEvent::Ended(outcome)] = events.as_slice() else { panic!("{events:?}") };
         assert_eq!((outcome.verdict.phase, outcome.verdict.lasted_ms), (Phase::Invalid, 2_500));
     }
 }

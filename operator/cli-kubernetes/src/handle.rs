@@ -11,11 +11,12 @@ use async_trait::async_trait;
 use netsplit_backend_kubernetes::Sources;
 use netsplit_chain_api::Connector;
 use netsplit_cli_base::targets::{Handle, Links, Page, RequestedExperiment, Updates};
+use netsplit_control::progress::RunEvent;
 use netsplit_controller::{PODS_RUN_OTHER_SPEC, PODS_UP_TO_DATE, object_size};
 use netsplit_engine::changes::Difference;
 use netsplit_host::Usage;
 use netsplit_proto::control::{
-    AddFaultRequest, ExperimentEvent, Fault, HealRequest, LoadProgress, Node, RestartRequest, RunLoadRequest,
+    AddFaultRequest, Fault, HealRequest, LoadProgress, Node, RestartRequest, RunLoadRequest,
 };
 use netsplit_spec::{
     Problems, Testnet,
@@ -201,7 +202,7 @@ impl Handle for Applied {
         &self,
         requested: &RequestedExperiment,
         begins_with_testnet: bool,
-    ) -> Result<Updates<ExperimentEvent>> {
+    ) -> Result<Updates<RunEvent>> {
         let spec = self.spec()?;
         self.recorder.lock().get_or_insert_with(|| Recorder::start(&self.cluster, spec));
         let (uid, events) = run::begin(&self.cluster, spec, requested, begins_with_testnet).await?;

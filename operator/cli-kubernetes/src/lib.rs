@@ -59,7 +59,7 @@ use netsplit_control::options::Observe;
 use netsplit_controller::object_size;
 use netsplit_host::Usage;
 use netsplit_plan::plan_testnet;
-use netsplit_proto::control::Testnet as State;
+use netsplit_proto::control::{Testnet as State, TestnetState};
 use netsplit_spec::{
     Testnet,
     crd::{self, SecretFields},
@@ -291,7 +291,7 @@ fn states(cluster: Cluster, testnet: Testnet) -> Updates<State> {
                 Some(true) => tokio::time::sleep(LOOK_EVERY.1).await,
             }
             let state = state_of(&cluster, &testnet, &mut first_reconcile, &mut exits).await;
-            let runs = state.as_ref().is_ok_and(|state| state.state == "running");
+            let runs = state.as_ref().is_ok_and(|state| state.state() == TestnetState::Running);
             Some((state, (cluster, testnet, Some(runs), first_reconcile, exits)))
         },
     )

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use netsplit_engine::faults::Stage;
 use netsplit_spec::{NodeFault, Testnet, crd, node_names};
 
 /// Returns the currently proven fault of each affected node in a testnet.
@@ -18,8 +19,9 @@ pub fn node_faults(experiments: &[crd::Experiment], testnet: &Testnet) -> BTreeM
             continue;
         }
         let Ok(valid) = netsplit_spec::validate(&spec, testnet) else { continue };
-        let is_proven =
-            |id: &str| status.faults.iter().any(|fault| fault.id == id && fault.state == "proven");
+        let is_proven = |id: &str| {
+            status.faults.iter().any(|fault| fault.id == id && Stage::of(fault) == Some(Stage::Proven))
+        };
         for fault in valid.faults.iter().filter(|fault| is_proven(&fault.id)) {
             let Some((what, nodes)) = fault.kind.of_nodes() else { continue };
             // A declared chain's node may keep running on a full disk.

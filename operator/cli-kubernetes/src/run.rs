@@ -6,9 +6,9 @@ use anyhow::{Context as _, Result, bail};
 use futures::StreamExt as _;
 use kube::runtime::{WatchStreamExt as _, watcher::watch_object};
 use netsplit_cli_base::targets::{RequestedExperiment, Updates};
+use netsplit_control::progress::RunEvent;
 use netsplit_controller::plain::{BEGINS_WITH_TESTNET, MADE_BY};
 use netsplit_host::Usage;
-use netsplit_proto::control::ExperimentEvent;
 use netsplit_spec::{
     Testnet,
     crd::{self, SecretFields},
@@ -37,7 +37,7 @@ pub async fn begin(
     testnet: &Testnet,
     requested: &RequestedExperiment,
     begins_with_testnet: bool,
-) -> Result<(String, Updates<ExperimentEvent>)> {
+) -> Result<(String, Updates<RunEvent>)> {
     let experiment = &requested.experiment;
     // Validate here, because the operator's errors could not name a line of the file.
     netsplit_spec::validate(experiment, testnet).map_err(|problems| Usage(problems.to_string()))?;
@@ -99,7 +99,7 @@ async fn follow(
     cluster: &Cluster,
     name: &str,
     uid: &str,
-    sender: &mpsc::Sender<Result<ExperimentEvent>>,
+    sender: &mpsc::Sender<Result<RunEvent>>,
 ) -> Result<()> {
     let mut follower = Follower::default();
     let mut seen = pin!(watch_object(cluster.experiments(), name).default_backoff());
@@ -140,7 +140,7 @@ async fn follow(
         away = false;
         looked_at |= object.status.as_ref().is_some_and(|status| status.phase.is_some());
         for event in follower.events_of(&object)? {
-            let is_last = !event.verdict.is_empty();
+            let is_last = matches!(event, RunEvent::Ended(_));
             if sender.send(Ok(event)).await.is_err() || is_last {
                 return Ok(());
             }

@@ -7,14 +7,17 @@ use futures::{StreamExt as _, stream};
 use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
 use netsplit_backend::NodeState;
 use netsplit_backend_kubernetes::{Sources, pod_address, pod_restarts, pod_state};
-use netsplit_control::quality;
+use netsplit_control::{PROTOCOL, progress::to_fault_state, quality};
 use netsplit_controller::{
     NO_FIRST_BLOCK, NODES_NOT_LISTENING, SETUP_RUNNING,
     plain::{MADE_BY, UNTIL_HEALED},
 };
-use netsplit_engine::{family, faults::USER};
+use netsplit_engine::{
+    family,
+    faults::{Stage, USER},
+};
 use netsplit_plan::{PlannedNode, plan_testnet};
-use netsplit_proto::control::{Fault, Hang, LinkCounts, Node, Process, Testnet as State};
+use netsplit_proto::control::{self, Fault, Hang, LinkCounts, Node, Process, Testnet as State, TestnetState};
 use netsplit_spec::{FaultKind, crd};
 
 use super::{
@@ -40,18 +43,18 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
     let name = object.metadata.name.clone().unwrap_or_default();
     let status = object.status.clone().unwrap_or_default();
     let phase = if object.metadata.deletion_timestamp.is_some() {
-        "stopping"
+        TestnetState::Stopping
     } else {
-        phase_word(status.phase.as_deref())
+        testnet_state(status.phase.as_deref())
     };
     // The problem is not the condition's message if the operator has refused a newer spec.
     let is_problem = |reason: &str| {
         status.conditions.iter().any(|it| it.reason == reason && status.problem.as_ref() == Some(&it.message))
     };
     let mut state = State {
-        protocol: 1,
+        protocol: PROTOCOL,
         name: name.clone(),
-        state: phase.to_owned(),
+        state: phase.into(),
         problem: status.problem.clone().unwrap_or_default(),
         is_connection_refused: is_problem(NODES_NOT_LISTENING),
         lacks_first_block: is_problem(NO_FIRST_BLOCK),
@@ -91,8 +94,8 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
     let has_started = |node: &PlannedNode| {
         pods.get(&pod_name(&name, &node.name)).map(pod_state) == Some(NodeState::Running)
     };
-    let is_up = matches!(phase, "running" | "degraded")
-        || (phase == "starting" && plan.nodes.iter().all(has_started));
+    let is_up = matches!(phase, TestnetState::Running | TestnetState::Degraded)
+        || (phase == TestnetState::Starting && plan.nodes.iter().all(has_started));
     let is_silent = |name: &str| status.hangs.iter().any(|hang| hang.silent && hang.node == name);
     let answers = |node: &PlannedNode| is_up && !faults.contains_key(&node.name) && !is_silent(&node.name);
     let network = cluster.network(&name);
@@ -113,11 +116,18 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
     let queries: Vec<_> = plan.nodes.iter().map(|node| query(node)).collect();
     let reported: Vec<Option<Metrics>> = stream::iter(queries).buffered(QUERIED_AT_ONCE).collect().await;
     // Even a caller that may not query the nodes knows from the status that each of them has a final block.
-    let floor = if phase == "running" { status.final_height.unsigned_abs() } else { 0 };
-    let node_state = |name: &str, pod: Option<&Pod>| match pod.map(pod_state) {
-        None => "starting".to_owned(),
-        Some(NodeState::Running) if faults.contains_key(name) => faults[name].state().to_owned(),
-        Some(state) => state.to_string(),
+    let floor = if phase == TestnetState::Running { status.final_height.unsigned_abs() } else { 0 };
+    let node_state = |name: &str, pod: Option<&Pod>| {
+        let state = pod.map_or(NodeState::Starting, pod_state);
+        let kind = match (&state, faults.get(name)) {
+            (NodeState::Running, Some(fault)) => {
+                return (control::NodeState::Suspended, fault.state().to_owned());
+            }
+            (NodeState::Running, None) => control::NodeState::Running,
+            (NodeState::Starting, _) => control::NodeState::Starting,
+            (NodeState::Exited { .. } | NodeState::Failed { .. }, _) => control::NodeState::Ended,
+        };
+        (kind, state.to_string())
     };
     let unknown = crd::SoftwareStatus::default();
     let node = |(node, metrics): (&PlannedNode, Option<Metrics>)| {
@@ -129,10 +139,12 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
         let software: Vec<_> =
             status.software.iter().filter(|runs| runs.nodes.contains(&node.name)).collect();
         let runs = software.iter().copied().find(|runs| runs.sidecar.is_none()).unwrap_or(&unknown);
+        let (state, state_text) = node_state(&node.name, pod);
         Node {
             name: node.name.clone(),
             role: node.role.as_str().to_owned(),
-            state: node_state(&node.name, pod),
+            state: state.into(),
+            state_text,
             // The process is on another machine.
             pid: 0,
             address: pod.and_then(|pod| pod_address(pod, ip_family)).map_or_default(|ip| ip.to_string()),
@@ -171,12 +183,12 @@ fn hang(crd::HangStatus { node, silent, starved, detail }: crd::HangStatus) -> H
     Hang { node, silent, starved, detail }
 }
 
-fn phase_word(phase: Option<&str>) -> &'static str {
+fn testnet_state(phase: Option<&str>) -> TestnetState {
     match phase {
-        Some("Running") => "running",
-        Some("Degraded") => "degraded",
-        Some("Invalid") => "failed",
-        _ => "starting",
+        Some("Running") => TestnetState::Running,
+        Some("Degraded") => TestnetState::Degraded,
+        Some("Invalid") => TestnetState::Failed,
+        _ => TestnetState::Starting,
     }
 }
 
@@ -203,7 +215,7 @@ pub fn faults_of(object: &crd::Experiment) -> Vec<Fault> {
             owner: owner.clone(),
             since_ms,
             until_ms: lasts.map_or(0, |lasts| since_ms + lasts.as_millis() as u64),
-            state: fault.state.clone(),
+            state: Stage::of(fault).map_or_default(to_fault_state).into(),
             links: fault.links.unsigned_abs(),
             dropped: fault.dropped.unsigned_abs(),
             evidence: fault.evidence.clone(),

@@ -5,3 +5,6 @@ pub mod options;
 pub mod progress;
 pub mod quality;
 pub mod selector;
+
+/// The version of the control protocol. A supervisor of another version can only be stopped.
+pub const PROTOCOL: u32 = 2;

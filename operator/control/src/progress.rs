@@ -2,24 +2,43 @@
 
 use std::collections::HashMap;
 
-use anyhow::{Context as _, Result};
+use netsplit_engine::faults::Stage;
 use netsplit_load::{Bar, LoadReport};
-use netsplit_plan::{Hang, experiment::TimelineEvent};
-use netsplit_proto::control::{self, ExperimentEvent, LatencyBar, LoadKind, LoadProgress};
+use netsplit_outcome::RunOutcome;
+use netsplit_plan::{
+    Hang,
+    experiment::{TimelineEvent, TimelineKind},
+};
+use netsplit_proto::control::{self, LatencyBar, LoadKind, LoadProgress};
+use serde::{Deserialize, Serialize};
 
 /// The prefix of the entries in `refused_by_reason` that count transfers which were never sent, and so were
 /// not rejected by any node.
 pub const NOT_SENT: &str = "not sent";
 
-/// Converts an event of an experiment's timeline.
-pub fn to_event(event: &TimelineEvent) -> Result<ExperimentEvent> {
-    let kind = serde_json::to_value(event.kind).context("cannot write an event as JSON")?;
-    Ok(ExperimentEvent {
-        at_ms: event.at_ms,
-        kind: kind.as_str().unwrap_or_default().to_owned(),
-        text: event.text.clone(),
-        verdict: String::new(),
-    })
+/// What a run reports to the command that has started it.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum RunEvent {
+    /// An event whose time counts from the start of the run.
+    Timeline(TimelineEvent),
+    /// The last event of a run.
+    Ended(Box<RunOutcome>),
+}
+
+impl RunEvent {
+    pub fn note(at_ms: u64, text: String) -> Self {
+        Self::Timeline(TimelineEvent { at_ms, kind: TimelineKind::Note, text })
+    }
+}
+
+pub fn to_fault_state(stage: Stage) -> control::FaultState {
+    match stage {
+        Stage::Applying => control::FaultState::Applying,
+        Stage::Proven => control::FaultState::Proven,
+        Stage::Violated => control::FaultState::Violated,
+        Stage::Healing => control::FaultState::Healing,
+        Stage::Open => control::FaultState::Open,
+    }
 }
 
 pub fn to_hang(Hang { node, silent, starved, detail }: Hang) -> control::Hang {

@@ -7,6 +7,7 @@ use std::{
 };
 
 use netsplit_engine::RunView;
+use netsplit_engine::faults::Stage;
 use netsplit_plan::experiment::{Phase, PowerLoss, TimelineKind};
 
 use crate::{
@@ -58,7 +59,7 @@ fn of_faults(last: &[Fault], now: &[Fault]) -> News {
     let ended = last.iter().filter(|old| now.iter().all(|fault| fault.id != old.id));
     let changed =
         now.iter().filter(|fault| !last.iter().any(|old| old.id == fault.id && old.state == fault.state));
-    let tone = |fault: &Fault| if fault.state == "violated" { Tone::Bad } else { Tone::Fault };
+    let tone = |fault: &Fault| if fault.state == Stage::Violated.as_str() { Tone::Bad } else { Tone::Fault };
     let changed = changed.map(|fault| (tone(fault), format!("{}: {}", fault.state, fault.title)));
     ended.map(|fault| (Tone::Good, format!("healed: {}", fault.title))).chain(changed).collect()
 }

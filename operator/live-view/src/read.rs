@@ -156,7 +156,7 @@ pub(crate) fn fault(session: &Session, fault: &faults::Fault) -> Fault {
         kind: fault.effect.label().to_owned(),
         affects_disk_or_clock: fault.effect.affects_disk_or_clock(),
         title: title(&fault.effect),
-        state: fault.state().to_owned(),
+        state: fault.stage().as_str().to_owned(),
         link_sets: link_sets.map(|set| LinkSet { from: set.from, to: set.to }).collect(),
         quality: fault.quality().map(quality),
     }

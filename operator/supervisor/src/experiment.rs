@@ -10,11 +10,8 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
-use netsplit_control::progress;
-use netsplit_engine::{
-    experiment::{self, Journal, Progress},
-    unix_ms,
-};
+use netsplit_control::progress::RunEvent;
+use netsplit_engine::experiment::{self, Journal, Progress};
 use netsplit_host::disk;
 use netsplit_plan::experiment::{Observed, Problem, Reason, State};
 use netsplit_proto::control::ExperimentEvent;
@@ -119,20 +116,12 @@ impl Journal for File {
 
 /// Converts an experiment's progress into a message for the command line.
 pub fn to_event(progress: Progress) -> Result<ExperimentEvent> {
-    Ok(match progress {
-        Progress::Waits => ExperimentEvent {
-            kind: "note".to_owned(),
-            text: "waiting for the current experiment to finish".to_owned(),
-            ..ExperimentEvent::default()
-        },
-        Progress::Event(event) => progress::to_event(&event)?,
-        Progress::Ended(outcome) => ExperimentEvent {
-            at_ms: unix_ms().saturating_sub(outcome.started_ms),
-            kind: "verdict".to_owned(),
-            text: String::new(),
-            verdict: serde_json::to_string(&outcome).context("cannot write the verdict as JSON")?,
-        },
-    })
+    let event = match progress {
+        Progress::Waits => RunEvent::note(0, "waiting for the current experiment to finish".to_owned()),
+        Progress::Event(event) => RunEvent::Timeline(event),
+        Progress::Ended(outcome) => RunEvent::Ended(outcome),
+    };
+    Ok(ExperimentEvent { json: serde_json::to_string(&event).context("cannot write an event as JSON")? })
 }
 
 #[cfg(test)]

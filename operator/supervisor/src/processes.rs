@@ -3,16 +3,22 @@
 use netsplit_backend::{NodeStatus, ProcessStatus};
 use netsplit_engine::exits;
 use netsplit_outcome::Ran;
-use netsplit_proto::control;
+use netsplit_proto::control::{self, ProcessState};
 
 pub(crate) fn of(node: &NodeStatus, software: &[Ran]) -> Vec<control::Process> {
     let describe = |process: &ProcessStatus| {
         let ran = software.iter().find(|ran| ran.is_of(&node.name, &process.name));
-        // A launcher that is paused with its node reports nothing new.
-        let state = if node.paused && process.runs { "paused" } else { process.state() };
+        let state = match process {
+            ProcessStatus { runs: false, pid: None, .. } => ProcessState::Waiting,
+            ProcessStatus { runs: false, .. } => ProcessState::Exited,
+            // A launcher that is paused with its node reports nothing new.
+            _ if process.paused || node.paused => ProcessState::Paused,
+            ProcessStatus { is_starting: true, .. } => ProcessState::Starting,
+            _ => ProcessState::Running,
+        };
         control::Process {
             name: process.name.clone(),
-            state: state.to_owned(),
+            state: state.into(),
             restarts: process.restarts,
             memory_bytes: process.resident_bytes,
             last_exit: node

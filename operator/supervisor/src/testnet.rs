@@ -349,10 +349,12 @@ impl Testnet {
                 .iter()
                 .find(|ran| ran.is_of(&planned.name, netsplit_spec::MAIN_PROCESS))
                 .unwrap_or(&unknown);
+            let (state, state_text) = node_state(status);
             control::Node {
                 name: planned.name.clone(),
                 role: planned.role.as_str().to_owned(),
-                state: status.map_or_else(|| "starting".to_owned(), node_state),
+                state: state.into(),
+                state_text,
                 pid: status.and_then(|status| status.pid).unwrap_or_default(),
                 address: members.places.get(index).map_or_default(|place| place.address.to_string()),
                 height: view.map_or(0, |view| view.height),
@@ -385,12 +387,18 @@ impl Testnet {
         let hangs = members.session.hangs().await.into_iter().map(progress::to_hang).collect();
         let is_overdue = unix_ms() > self.started_ms + SILENT_START_MS;
         let obstacle = (is_overdue && state.problem.is_empty()).then(|| members.session.obstacle()).flatten();
+        let phase = match state.phase {
+            Phase::Starting => control::TestnetState::Starting,
+            Phase::Running => control::TestnetState::Running,
+            Phase::Failed => control::TestnetState::Failed,
+            Phase::Stopping => control::TestnetState::Stopping,
+        };
         control::Testnet {
-            protocol: 1,
+            protocol: netsplit_control::PROTOCOL,
             // Use the directory's name, because concurrent runs of one file each have their own testnet and
             // directory.
             name: self.dir.name.clone(),
-            state: state.phase.as_str().to_owned(),
+            state: phase.into(),
             is_connection_refused: obstacle.as_ref().is_some_and(|obstacle| obstacle.is_connection_refused),
             lacks_first_block: obstacle.as_ref().is_some_and(|obstacle| obstacle.lacks_first_block),
             problem: obstacle.map_or_else(|| state.problem.clone(), |obstacle| obstacle.text),
@@ -418,7 +426,7 @@ pub fn fault(fault: &Fault) -> control::Fault {
         owner: fault.owner.clone(),
         since_ms: fault.since_ms,
         until_ms: fault.until.map_or(0, |(_, until_ms)| until_ms),
-        state: fault.state().to_owned(),
+        state: progress::to_fault_state(fault.stage()).into(),
         links: fault.links(),
         dropped: fault.dropped(),
         evidence: fault.evidence_text(),
@@ -456,9 +464,16 @@ fn cause_of_exit(status: &NodeStatus) -> Option<String> {
     ExitObserved::cause_of(&exits::status(&status.state), &exits::of(status)).map(ToString::to_string)
 }
 
-fn node_state(status: &NodeStatus) -> String {
-    match &status.state {
-        NodeState::Running if status.paused => "paused".to_owned(),
-        state => state.to_string(),
-    }
+/// Returns a node's state, and the words that show it.
+fn node_state(status: Option<&NodeStatus>) -> (control::NodeState, String) {
+    let state = status.map_or(&NodeState::Starting, |status| &status.state);
+    let kind = match state {
+        NodeState::Running if status.is_some_and(|status| status.paused) => {
+            return (control::NodeState::Suspended, "paused".to_owned());
+        }
+        NodeState::Starting => control::NodeState::Starting,
+        NodeState::Running => control::NodeState::Running,
+        NodeState::Exited { .. } | NodeState::Failed { .. } => control::NodeState::Ended,
+    };
+    (kind, state.to_string())
 }

@@ -128,13 +128,10 @@ impl Admin for AdminService {
         Ok(Response::new(to_wire(self.clock.read())))
     }
 
-    async fn set_clock(
-        &self,
-        request: Request<wire::SetClockRequest>,
-    ) -> Result<Response<wire::Clock>, Status> {
+    async fn set_clock(&self, request: Request<wire::NodeFaults>) -> Result<Response<wire::Clock>, Status> {
         let setting = request.into_inner();
-        let wire::SetClockRequest { offset_ms, lease_ms, write_delay_ms, .. } = setting;
-        let is_set = wire::SetClockRequest { lease_ms: 0, ..setting } != wire::SetClockRequest::default();
+        let wire::NodeFaults { offset_ms, lease_ms, write_delay_ms, .. } = setting;
+        let is_set = wire::NodeFaults { lease_ms: 0, ..setting } != wire::NodeFaults::default();
         if offset_ms.unsigned_abs() > MAX_OFFSET_MS.unsigned_abs() {
             return Err(Status::invalid_argument(format!(
                 "the offset of {offset_ms} ms exceeds the limit of {MAX_OFFSET_MS} ms"

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use netsplit_node_runtime::clock::Clock;
-pub(crate) use netsplit_proto::admin::SetClockRequest as Setting;
+pub(crate) use netsplit_proto::admin::NodeFaults as Setting;
 use parking_lot::Mutex;
 
 /// The maximum amount by which the time between two readings reduces a lease. The lease of a paused process

@@ -4,7 +4,7 @@ use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::support::{self, Network, until};
-use netsplit_proto::admin::{GetClockRequest, SetClockRequest};
+use netsplit_proto::admin::{GetClockRequest, NodeFaults};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tonic::Code;
@@ -36,7 +36,7 @@ async fn a_clock_is_off_until_its_lease_ends() {
     assert!(is_near(lead_ms(node.status().await.time_ms), 0));
 
     let mut admin = node.admin().await;
-    let set = |offset_ms, lease_ms| SetClockRequest { offset_ms, lease_ms, ..SetClockRequest::default() };
+    let set = |offset_ms, lease_ms| NodeFaults { offset_ms, lease_ms, ..NodeFaults::default() };
     let clock = admin.set_clock(set(5_000, 60_000)).await.unwrap().into_inner();
     assert_eq!(clock.offset_ms, 5_000);
     assert!(
@@ -69,17 +69,17 @@ async fn a_clock_is_off_until_its_lease_ends() {
 async fn a_slow_disk_holds_up_the_log_and_a_full_one_stops_the_node_until_it_is_started_again() {
     let mut network = pair().await;
     let mut admin = network.nodes[0].admin().await;
-    let slow = SetClockRequest { lease_ms: 60_000, write_delay_ms: 50, ..SetClockRequest::default() };
+    let slow = NodeFaults { lease_ms: 60_000, write_delay_ms: 50, ..NodeFaults::default() };
     let set = admin.set_clock(slow).await.unwrap().into_inner().setting.unwrap();
     assert_eq!((set.write_delay_ms, set.lease_ms), (50, 0));
     let goal = network.nodes[0].status().await.final_height + 2;
     network.all_reach(goal).await;
     let clock = admin.get_clock(GetClockRequest {}).await.unwrap().into_inner();
     assert!(clock.delayed_writes >= 2, "{clock:?}");
-    let too_slow = SetClockRequest { lease_ms: 60_000, write_delay_ms: 60_001, ..SetClockRequest::default() };
+    let too_slow = NodeFaults { lease_ms: 60_000, write_delay_ms: 60_001, ..NodeFaults::default() };
     assert_eq!(admin.set_clock(too_slow).await.unwrap_err().code(), Code::InvalidArgument);
 
-    let full = SetClockRequest { lease_ms: 60_000, disk_full: true, ..SetClockRequest::default() };
+    let full = NodeFaults { lease_ms: 60_000, disk_full: true, ..NodeFaults::default() };
     // The node may exit before it has responded.
     admin.set_clock(full).await.ok();
     assert_eq!(network.nodes[0].wait().code(), Some(1));
@@ -99,7 +99,7 @@ async fn a_clock_that_is_far_off_stops_no_node_and_no_chain() {
     for (off, offset_ms) in [(0..1, -30_000), (1..4, 30_000), (0..4, 0)] {
         for node in &network.nodes[off] {
             let lease_ms = if offset_ms == 0 { 0 } else { 60_000 };
-            let request = SetClockRequest { offset_ms, lease_ms, ..SetClockRequest::default() };
+            let request = NodeFaults { offset_ms, lease_ms, ..NodeFaults::default() };
             node.admin().await.set_clock(request).await.unwrap();
         }
         let goal = network.nodes[1].status().await.final_height + 10;
@@ -120,7 +120,7 @@ async fn nonsense_over_the_socket_is_refused_and_the_node_goes_on() {
     let node = &network.nodes[0];
     let mut admin = node.admin().await;
     for (offset_ms, lease_ms) in [(i64::MAX, 1), (i64::MIN, 1), (86_400_001, 1), (500, 0), (500, u64::MAX)] {
-        let request = SetClockRequest { offset_ms, lease_ms, ..SetClockRequest::default() };
+        let request = NodeFaults { offset_ms, lease_ms, ..NodeFaults::default() };
         let refused = admin.set_clock(request).await.unwrap_err();
         assert_eq!(refused.code(), Code::InvalidArgument, "{refused}");
     }

@@ -124,7 +124,7 @@ pub use netsplit_proto::admin::Clock as NodeReport;
 /// The settings that faults apply to a node, such as the offset of its clock. An admin socket receives them
 /// unread, and `settings/listeners.rs` translates them for seccomp listeners. `lease_ms` is 0 until the request
 /// is sent to the node.
-pub use netsplit_proto::admin::SetClockRequest as Setting;
+pub use netsplit_proto::admin::NodeFaults as Setting;
 
 /// The desired settings, by node name. Nodes with default settings are left out.
 pub type Settings = BTreeMap<String, Setting>;

@@ -195,17 +195,6 @@ impl ProcessStatus {
         !self.runs && self.suspension.is_some_and(ProcessFault::is_down)
     }
 
-    /// Returns the state as one word, for users and scripts.
-    pub fn state(&self) -> &'static str {
-        match self {
-            Self { runs: false, pid: None, .. } => "waiting",
-            Self { runs: false, .. } => "exited",
-            Self { paused: true, .. } => "paused",
-            Self { is_starting: true, .. } => "starting",
-            Self { .. } => "running",
-        }
-    }
-
     /// Returns the processes that `text` lists, provided that the process with the id `launcher` wrote it.
     /// The result is empty for a node without sidecars.
     pub fn all(text: &str, launcher: Option<u32>) -> Vec<Self> {

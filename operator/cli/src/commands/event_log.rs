@@ -7,9 +7,8 @@ use netsplit_plan::{
     Hang,
     experiment::{Phase, Problem, TimelineEvent, TimelineKind, Verdict},
 };
-use netsplit_proto::control::{self, ExperimentEvent, Fault, Node, Testnet as State};
+use netsplit_proto::control::{self, Fault, FaultState, Node, Testnet as State};
 use netsplit_spec::{Experiment, MAIN_PROCESS};
-use serde_json::Value;
 
 #[derive(Debug)]
 pub struct EventLog {
@@ -30,17 +29,15 @@ impl EventLog {
         }
     }
 
-    pub fn record(&mut self, event: &ExperimentEvent) {
-        // A kind that only a newer supervisor knows becomes a note.
-        let kind = serde_json::from_value(Value::from(event.kind.as_str())).unwrap_or(TimelineKind::Note);
+    pub fn record(&mut self, event: TimelineEvent) {
         // On Kubernetes, the first events are notes about what the run is waiting for. The run begins with
         // the first event that is not a note.
-        if kind != TimelineKind::Note
+        if event.kind != TimelineKind::Note
             && self.timeline.iter().all(|earlier| earlier.kind == TimelineKind::Note)
         {
             self.started_ms = unix_ms().saturating_sub(event.at_ms);
         }
-        self.timeline.push(TimelineEvent { at_ms: event.at_ms, kind, text: event.text.clone() });
+        self.timeline.push(event);
     }
 
     /// Builds the outcome of a run that ended without a verdict, using the testnet's last state if it is
@@ -61,7 +58,7 @@ impl EventLog {
             links: fault.links,
             nodes: Vec::new(),
             dropped: fault.dropped,
-            proven: fault.state == "proven",
+            proven: fault.state() == FaultState::Proven,
             evidence: fault.evidence.clone(),
             recovery: netsplit_outcome::Recovery::default(),
         };
@@ -167,17 +164,16 @@ mod tests {
             panic!("{documents:?}")
         };
         let mut event_log = EventLog::of(experiment);
-        for (at_ms, kind) in [(0, "note"), (4_000, "fault-applied"), (5_000, "something-new")] {
-            let event = ExperimentEvent {
-                at_ms,
-                kind: kind.to_owned(),
-                text: kind.to_owned(),
-                ..ExperimentEvent::default()
-            };
-            event_log.record(&event);
+        for (at_ms, kind) in
+            [(0, TimelineKind::Note), (4_000, TimelineKind::FaultApplied), (5_000, TimelineKind::Note)]
+        {
+            event_log.record(TimelineEvent { at_ms, kind, text: String::new() });
         }
-        let fault =
-            |owner: &str| Fault { owner: owner.to_owned(), state: "proven".to_owned(), ..Fault::default() };
+        let fault = |owner: &str| Fault {
+            owner: owner.to_owned(),
+            state: FaultState::Proven.into(),
+            ..Fault::default()
+        };
         let state = State {
             nodes: vec![Node { name: "a".to_owned(), final_height: 7, ..Node::default() }],
             faults: vec![fault("e"), fault("user")],

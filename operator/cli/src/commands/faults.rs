@@ -85,8 +85,8 @@ async fn add(
     let fault = found.handle.add_fault(request).await?;
     println!("{}: {}", fault.id, fault.description);
     match fault.links {
-        0 => println!("{}: {}", fault.state, fault.evidence),
-        links => println!("{links} directed links {done}, {}: {}", fault.state, fault.evidence),
+        0 => println!("{}: {}", fault.state(), fault.evidence),
+        links => println!("{links} directed links {done}, {}: {}", fault.state(), fault.evidence),
     }
     match lasts {
         Some(_) => println!("heals by itself in {} s", for_ms.div_ceil(1000)),

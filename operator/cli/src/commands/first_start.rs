@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use netsplit_proto::control::Testnet as State;
+use netsplit_proto::control::{NodeState, Testnet as State};
 use tokio::time::Instant;
 
 use super::start_timeout::time_to_genesis;
@@ -19,7 +19,7 @@ pub struct FirstStart {
 
 impl FirstStart {
     pub fn see(&mut self, state: &State, now: Instant) {
-        if state.nodes.is_empty() || state.nodes.iter().any(|node| node.state != "running") {
+        if state.nodes.is_empty() || state.nodes.iter().any(|node| node.state() != NodeState::Running) {
             self.starting_at = None;
             return;
         }
@@ -42,16 +42,16 @@ mod tests {
         let began = Instant::now();
         let mut first_start = FirstStart::default();
         let steps = [
-            (0, "starting", 0, 0),
-            (10, "running", 0, FUTURE),
-            (13, "running", 1, FUTURE),
-            (30, "running", 1, 1),
-            (32, "running", 2, 1),
-            (90, "running", 9, 1),
+            (0, NodeState::Starting, 0, 0),
+            (10, NodeState::Running, 0, FUTURE),
+            (13, NodeState::Running, 1, FUTURE),
+            (30, NodeState::Running, 1, 1),
+            (32, NodeState::Running, 2, 1),
+            (90, NodeState::Running, 9, 1),
         ];
         let seconds = steps.map(|(second, state, height, genesis_time)| {
-            let nodes = ["running", state]
-                .map(|state| Node { state: state.to_owned(), height, ..Node::default() })
+            let nodes = [NodeState::Running, state]
+                .map(|state| Node { state: state.into(), height, ..Node::default() })
                 .into();
             first_start
                 .see(&State { nodes, genesis_time, ..State::default() }, began + Duration::from_secs(second));

@@ -1,7 +1,7 @@
 //! `netsplit list`: prints one line for each testnet, whether it is running or not.
 
 use anyhow::Result;
-use netsplit_proto::control::Testnet as State;
+use netsplit_proto::control::{NodeState, Testnet as State};
 use netsplit_report::table;
 use serde::Serialize;
 use serde_json::json;
@@ -25,13 +25,14 @@ struct Listed {
 
 impl Listed {
     fn running(state: State) -> Self {
+        let shown = state.state().to_string();
         Self {
             nodes: Some(state.nodes.len()),
-            running_nodes: Some(state.nodes.iter().filter(|node| node.state == "running").count()),
+            running_nodes: Some(state.nodes.iter().filter(|node| node.state() == NodeState::Running).count()),
             faults: Some(state.faults.len()),
             experiment: Some(state.experiment).filter(|name| !name.is_empty()),
             name: state.name,
-            state: state.state,
+            state: shown,
         }
     }
 

@@ -9,9 +9,10 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use futures::TryStreamExt as _;
+use netsplit_control::progress::RunEvent;
 use netsplit_outcome::RunOutcome;
 use netsplit_plan::experiment::{ExitCode, Phase, Problem, Reason};
-use netsplit_proto::control::{ExperimentEvent, Testnet as State};
+use netsplit_proto::control::Testnet as State;
 use netsplit_report::{
     self as report,
     logs::{self, Log},
@@ -334,7 +335,7 @@ impl<'a> Run<'a> {
     async fn end_early(
         &mut self,
         handle: &dyn Handle,
-        events: &mut Updates<ExperimentEvent>,
+        events: &mut Updates<RunEvent>,
         signal: &str,
     ) -> Ended {
         // One signal ends all runs of a search or a suite.
@@ -458,7 +459,7 @@ impl<'a> Run<'a> {
             let known = state.and_then(|state| state.nodes.iter().find(|node| node.name == *name));
             logs.push(Log {
                 node: name.clone(),
-                state: known.map_or_default(|node| node.state.clone()),
+                state: known.map_or_default(|node| node.state_text.clone()),
                 bytes,
             });
         }
@@ -485,17 +486,23 @@ pub(super) async fn take_down(launched: Launched) {
 
 /// Prints the timeline until the verdict.
 async fn print_events(
-    events: &mut Updates<ExperimentEvent>,
+    events: &mut Updates<RunEvent>,
     event_log: &mut EventLog,
     output: Output,
 ) -> Result<Box<RunOutcome>> {
     loop {
-        let event = events.try_next().await?.context("the testnet ended before the verdict")?;
-        if !event.verdict.is_empty() {
-            return serde_json::from_str(&event.verdict).context("the verdict is malformed");
-        }
-        event_log.record(&event);
-        let line = format!("{:>7.1}s  {:<18} {}", event.at_ms as f64 / 1000.0, event.kind, event.text);
+        let event = match events.try_next().await?.context("the testnet ended before the verdict")? {
+            RunEvent::Timeline(event) => event,
+            RunEvent::Ended(outcome) => return Ok(outcome),
+        };
+        let kind = serde_json::to_value(event.kind)?;
+        let line = format!(
+            "{:>7.1}s  {:<18} {}",
+            event.at_ms as f64 / 1000.0,
+            kind.as_str().unwrap_or_default(),
+            event.text
+        );
+        event_log.record(event);
         let is_done = output == Output::Quiet || (output == Output::Text && print(&line).is_ok());
         if !is_done {
             say(&line);

@@ -46,7 +46,7 @@ pub async fn run(target: &dyn Target, args: &ScaleArgs) -> Result<()> {
             };
             spinner.set_message(format!(
                 "{} is {} at height {} of {height}",
-                late.name, late.state, late.final_height
+                late.name, late.state_text, late.final_height
             ));
             tokio::time::sleep(POLL).await;
         }

@@ -6,7 +6,7 @@ use anyhow::{Result, bail};
 use futures::TryStreamExt as _;
 use indicatif::ProgressBar;
 use netsplit_plan::experiment::{Reason, last_error};
-use netsplit_proto::control::{Node, Testnet as State};
+use netsplit_proto::control::{Node, NodeState, ProcessState, Testnet as State, TestnetState};
 use netsplit_spec::Testnet;
 
 use super::{
@@ -96,11 +96,11 @@ impl Goal {
     fn is_reached(self, state: &State) -> bool {
         match self {
             Self::FirstFinal => {
-                state.state == "running"
+                state.state() == TestnetState::Running
                     && !state.nodes.is_empty()
                     && state.nodes.iter().all(|node| node.final_height > state.resumed_height)
             }
-            Self::Launched => state.nodes.iter().any(|node| node.state == "running"),
+            Self::Launched => state.nodes.iter().any(|node| node.state() == NodeState::Running),
         }
     }
 }
@@ -170,7 +170,7 @@ async fn follow_start(
             spinner.finish_and_clear();
             bail!("the testnet went away:\n{}", launched.handle.diagnosis().await);
         };
-        if state.state == "failed" || lacks_first_block(&state) {
+        if state.state() == TestnetState::Failed || lacks_first_block(&state) {
             spinner.finish_and_clear();
             let why = format!("testnet `{}` cannot start: {}", state.name, state.problem);
             anyhow::ensure!(!state.is_late_for_genesis, LateForGenesis(why));
@@ -214,14 +214,14 @@ fn early_exit(node: &Node, log: &str) -> String {
     let cause = if node.exit.is_empty() { last_error(&lines) } else { Some(node.exit.as_str()) };
     let cause = cause.map_or_default(|cause| format!(": {}", cause.trim_start_matches("error: ")));
     let subject = if node.final_height == 0 { "it" } else { "every node" };
-    format!("{} {} before {subject} had a final block{cause}", node.name, node.state)
+    format!("{} {} before {subject} had a final block{cause}", node.name, node.state_text)
 }
 
 /// Names the first process that a node's launcher still waits for. The processes after it have not been started, so
 /// the refused calls to them do not show the cause.
 fn unopened_port(nodes: &[Node]) -> Option<String> {
     nodes.iter().find_map(|node| {
-        let awaited = node.processes.iter().find(|process| process.state == "starting")?;
+        let awaited = node.processes.iter().find(|process| process.state() == ProcessState::Starting)?;
         Some(format!(
             "process `{}` of {} has not opened its `port`: check that field and the process's log",
             awaited.name, node.name
@@ -233,7 +233,7 @@ fn progress(state: &State) -> String {
     if state.nodes.is_empty() {
         return format!("{}: no node has started yet", state.name);
     }
-    let running = state.nodes.iter().filter(|node| node.state == "running").count();
+    let running = state.nodes.iter().filter(|node| node.state() == NodeState::Running).count();
     let with_block = state.nodes.iter().filter(|node| node.final_height > state.resumed_height).count();
     let total = state.nodes.len();
     // A node's `height` is that of its next block.
@@ -274,7 +274,8 @@ mod tests {
     fn a_node_of_this_machine_that_exits_ends_the_wait_also_after_its_first_block() {
         let node = Node {
             name: "v-0".to_owned(),
-            state: "exited (7)".to_owned(),
+            state: NodeState::Ended.into(),
+            state_text: "exited (7)".to_owned(),
             pid: 9,
             final_height: 1,
             exit: "process `signer` exited (7)".to_owned(),
@@ -283,21 +284,24 @@ mod tests {
         let said = "v-0 exited (7) before every node had a final block: process `signer` exited (7)";
         assert_eq!((stays_down(&node), early_exit(&node, "error: earlier")), (true, said.to_owned()));
         assert!(!stays_down(&Node { pid: 0, ..node.clone() }), "the kubelet starts it again");
-        assert!(!stays_down(&Node { state: "running".to_owned(), ..node }));
+        assert!(!stays_down(&Node { state: NodeState::Running.into(), ..node }));
     }
 
     #[test]
     fn a_timeout_names_the_process_that_has_not_opened_its_port() {
-        let node = |name: &str, states: [&str; 2]| {
-            let process = |(name, state): (&str, &str)| netsplit_proto::control::Process {
+        let node = |name: &str, states: [ProcessState; 2]| {
+            let process = |(name, state): (&str, ProcessState)| netsplit_proto::control::Process {
                 name: name.to_owned(),
-                state: state.to_owned(),
+                state: state.into(),
                 ..Default::default()
             };
             let processes = ["signer", "node"].into_iter().zip(states).map(process).collect();
             Node { name: name.to_owned(), processes, ..Node::default() }
         };
-        let nodes = [node("v-0", ["running", "running"]), node("v-1", ["starting", "waiting"])];
+        let nodes = [
+            node("v-0", [ProcessState::Running; 2]),
+            node("v-1", [ProcessState::Starting, ProcessState::Waiting]),
+        ];
         assert_eq!(unopened_port(&nodes[..1]), None);
         assert!(
             unopened_port(&nodes).unwrap().starts_with("process `signer` of v-1 has not opened its `port`")
@@ -306,7 +310,7 @@ mod tests {
 
     #[test]
     fn the_error_of_the_launcher_explains_an_exit_that_no_process_has_caused() {
-        let node = Node { name: "v-0".to_owned(), state: "exited (3)".to_owned(), ..Node::default() };
+        let node = Node { name: "v-0".to_owned(), state_text: "exited (3)".to_owned(), ..Node::default() };
         let said = early_exit(&node, "no key\nerror: `keygen` of `init` has failed (exit status: 7)\n");
         assert!(said.ends_with("final block: `keygen` of `init` has failed (exit status: 7)"), "{said}");
     }

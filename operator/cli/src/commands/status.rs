@@ -5,7 +5,7 @@ mod processes;
 use anyhow::Result;
 use netsplit_engine::unix_ms;
 use netsplit_outcome::{short_digest, with_overlay};
-use netsplit_proto::control::{Fault, LinkCounts, Node, Testnet};
+use netsplit_proto::control::{Fault, LinkCounts, Node, NodeState, Testnet};
 use netsplit_report::table;
 use netsplit_spec::{Feature, ports::API_PORT};
 use serde_json::{Value, json};
@@ -63,7 +63,7 @@ pub(super) async fn supports(handle: &dyn Handle, feature: Feature) -> bool {
 
 /// Returns the status as text. The column of peers has only dashes unless the chain `reports_peers`.
 pub fn text(testnet: &Testnet, reports_peers: bool) -> String {
-    let mut out = format!("testnet {}  {}", testnet.name, testnet.state);
+    let mut out = format!("testnet {}  {}", testnet.name, testnet.state());
     if !testnet.experiment.is_empty() {
         out.push_str("  experiment ");
         out.push_str(&testnet.experiment);
@@ -88,7 +88,7 @@ pub fn text(testnet: &Testnet, reports_peers: bool) -> String {
             vec![
                 node.name.clone(),
                 node.role.clone(),
-                node.state.clone(),
+                node.state_text.clone(),
                 if node.pid == 0 { "-".to_owned() } else { node.pid.to_string() },
                 node.address.clone(),
                 known(node, node.final_height.to_string()).unwrap_or_else(|| UNKNOWN.to_owned()),
@@ -102,7 +102,7 @@ pub fn text(testnet: &Testnet, reports_peers: bool) -> String {
         })
         .collect();
     out += &table::render(&["NODE", "ROLE", "STATE", ">PID", "ADDRESS", ">FINAL", ">PEERS", "API"], &rows);
-    if testnet.nodes.iter().any(|node| node.is_unknown && node.state == "running") {
+    if testnet.nodes.iter().any(|node| node.is_unknown && node.state() == NodeState::Running) {
         out.push_str(WHY_UNKNOWN);
     }
     let pruned = testnet.nodes.iter().filter(|node| node.lowest_height > 1);
@@ -199,7 +199,7 @@ fn fault_row(fault: &Fault) -> Vec<String> {
     vec![
         fault.id.clone(),
         fault.links.to_string(),
-        fault.state.clone(),
+        fault.state().to_string(),
         ends,
         fault.description.clone(),
         fault.evidence.clone(),
@@ -210,7 +210,7 @@ fn fault_row(fault: &Fault) -> Vec<String> {
 pub fn json(testnet: &Testnet, reports_peers: bool) -> Value {
     let node = |node: &Node| {
         json!({
-            "name": node.name, "role": node.role, "state": node.state, "pid": node.pid, "address": node.address,
+            "name": node.name, "role": node.role, "state": node.state_text, "pid": node.pid, "address": node.address,
             "height": known(node, node.height), "finalHeight": known(node, node.final_height),
             "lowestHeight": (node.lowest_height > 0).then_some(node.lowest_height),
             "peers": known(node, node.peers).filter(|_| reports_peers),
@@ -224,13 +224,13 @@ pub fn json(testnet: &Testnet, reports_peers: bool) -> Value {
     let fault = |fault: &Fault| {
         json!({
             "id": fault.id, "description": fault.description, "owner": fault.owner, "sinceMs": fault.since_ms,
-            "untilMs": (fault.until_ms != 0).then_some(fault.until_ms), "state": fault.state, "links": fault.links,
+            "untilMs": (fault.until_ms != 0).then_some(fault.until_ms), "state": fault.state().to_string(), "links": fault.links,
             "dropped": fault.dropped, "evidence": fault.evidence,
         })
     };
     json!({
         "name": testnet.name,
-        "state": testnet.state,
+        "state": testnet.state().to_string(),
         "problem": (!testnet.problem.is_empty()).then_some(&testnet.problem),
         "startedMs": testnet.started_ms,
         "experiment": (!testnet.experiment.is_empty()).then_some(&testnet.experiment),
@@ -262,7 +262,7 @@ mod tests {
     fn the_figures_of_a_node_that_could_not_be_asked_are_unknown() {
         let node = |name: &str, is_unknown| Node {
             name: name.to_owned(),
-            state: "running".to_owned(),
+            state: NodeState::Running.into(),
             final_height: 41,
             is_unknown,
             ..Node::default()

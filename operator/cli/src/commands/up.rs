@@ -5,7 +5,7 @@ use std::{io::IsTerminal as _, time::Duration};
 use anyhow::{Result, bail};
 use futures::TryStreamExt as _;
 use netsplit_control::options::Observe;
-use netsplit_proto::control::Testnet as State;
+use netsplit_proto::control::{Testnet as State, TestnetState};
 use netsplit_spec::{Feature, Testnet};
 
 use super::{apply, page, screen, start, start_timeout::StartTimeout, status};
@@ -153,8 +153,8 @@ async fn watch(launched: &mut Launched, first: State, interrupt: &Interrupt) -> 
                     anyhow::ensure!(is_stopping, "the testnet went away:\n{}", launched.handle.diagnosis().await);
                     return Ok(());
                 };
-                anyhow::ensure!(state.state != "failed", "{}", state.problem);
-                is_stopping = state.state == "stopping";
+                anyhow::ensure!(state.state() != TestnetState::Failed, "{}", state.problem);
+                is_stopping = state.state() == TestnetState::Stopping;
                 if live || reported.elapsed() >= REPORT_EVERY {
                     reported = tokio::time::Instant::now();
                     lines = draw(screen_text(&state), lines, live);

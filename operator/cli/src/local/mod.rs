@@ -21,15 +21,15 @@ use async_trait::async_trait;
 use futures::{StreamExt as _, TryStreamExt as _};
 use netsplit_backend_local::LocalConfig;
 use netsplit_chain_api::Connector;
-use netsplit_control::options::Observe;
+use netsplit_control::{options::Observe, progress::RunEvent};
 use netsplit_engine::changes::{self, Difference, Takes};
 use netsplit_host::{
     lock,
     paths::{self, TestnetDir},
 };
 use netsplit_proto::control::{
-    AddFaultRequest, ChangeRequest, EndExperimentRequest, ExperimentEvent, Fault, GetLinksRequest,
-    GetTestnetRequest, HealRequest, LoadProgress, Node, RestartRequest, RunExperimentRequest, RunLoadRequest,
+    AddFaultRequest, ChangeRequest, EndExperimentRequest, Fault, GetLinksRequest, GetTestnetRequest,
+    HealRequest, LoadProgress, Node, RestartRequest, RunExperimentRequest, RunLoadRequest, TestnetState,
 };
 use netsplit_spec::Testnet;
 use netsplit_supervisor::CeremonyCache;
@@ -85,7 +85,9 @@ impl Target for Local {
     }
 
     async fn get(&self, name: &str) -> Result<Option<Found>> {
-        Ok(found(TestnetDir::of(name)?).await)
+        // Another release's run may have this name. That must not refuse a new run, which then takes another name.
+        let checked = |found: Found| if found.belongs_to_run { Ok(found) } else { found.controllable() };
+        found(TestnetDir::of(name)?).await.map(checked).transpose()
     }
 
     async fn all(&self) -> Result<Vec<Found>> {
@@ -215,9 +217,9 @@ impl Supervised {
         let deadline = Instant::now() + OTHERS_START;
         loop {
             let state = answered(self.client.clone().get_testnet(GetTestnetRequest {}).await)?;
-            let is_starting = state.state == "starting"
+            let is_starting = state.state() == TestnetState::Starting
                 || needs_blocks
-                    && state.state == "running"
+                    && state.state() == TestnetState::Running
                     && state.nodes.iter().any(|node| node.final_height <= state.resumed_height)
                     && !state.nodes.iter().any(stays_down);
             if !is_starting || Instant::now() >= deadline {
@@ -248,7 +250,11 @@ impl Supervised {
         let mut restarted = Self { dir: self.dir.clone(), client, started: None };
         restarted.wait_for_start(true).await?;
         let state = answered(restarted.client.get_testnet(GetTestnetRequest {}).await)?;
-        anyhow::ensure!(state.state != "failed", "testnet `{name}` cannot start: {}", state.problem);
+        anyhow::ensure!(
+            state.state() != TestnetState::Failed,
+            "testnet `{name}` cannot start: {}",
+            state.problem
+        );
         for moved in self.moved_addresses()? {
             eprintln!("warning: {moved}");
         }
@@ -340,7 +346,7 @@ impl Handle for Supervised {
         &self,
         requested: &RequestedExperiment,
         begins_with_testnet: bool,
-    ) -> Result<Updates<ExperimentEvent>> {
+    ) -> Result<Updates<RunEvent>> {
         // The caller has waited for its own testnet, whose first blocks may have to wait for the experiment.
         self.wait_for_start(!begins_with_testnet).await?;
         let request = RunExperimentRequest {
@@ -351,7 +357,10 @@ impl Handle for Supervised {
             folder: requested.experiment.folder.clone().unwrap_or_default().display().to_string(),
             begins_with_testnet,
         };
-        updates(self.client.clone().run_experiment(request).await)
+        let events = updates(self.client.clone().run_experiment(request).await)?;
+        Ok(events
+            .map(|event| serde_json::from_str(&event?.json).context("an event of the run is malformed"))
+            .boxed())
     }
 
     async fn end_run(&self, reason: &str) -> Result<bool> {

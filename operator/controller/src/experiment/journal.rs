@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use kube::{Api, core::Status};
+use netsplit_engine::faults::Stage;
 use netsplit_engine::{Session, faults::Fault};
 use netsplit_plan::experiment::{Observed, Phase, State};
 use netsplit_spec::crd::{Experiment, ExperimentStatus, FaultStatus, set_condition, set_progress_of_verdict};
@@ -111,7 +112,9 @@ impl Journal {
         // An interrupted run does not wait until its links are observed open. This is the last status that is
         // written, so the wait happens here.
         let deadline = Instant::now() + SEEN_OPEN_WITHIN;
-        while self.faults().iter().any(|fault| fault.state == "healing") && Instant::now() < deadline {
+        while self.faults().iter().any(|fault| Stage::of(fault) == Some(Stage::Healing))
+            && Instant::now() < deadline
+        {
             sleep(LOOK_EVERY).await;
         }
         let mut status = self.ended(end);
@@ -282,7 +285,7 @@ fn fault_status(fault: &Fault) -> FaultStatus {
     shorten(&mut evidence, SIZE_LIMITS.1);
     FaultStatus {
         id: fault.name.clone(),
-        state: fault.state().to_owned(),
+        state: fault.stage().as_str().to_owned(),
         links: fault.links() as i64,
         dropped: fault.dropped() as i64,
         evidence,
@@ -297,11 +300,11 @@ fn fault_status(fault: &Fault) -> FaultStatus {
 fn summary(faults: &[FaultStatus]) -> Option<String> {
     const SHOWN: usize = 3;
     let one = |fault: &FaultStatus| {
-        let state = if fault.state == "open" { "healed" } else { fault.state.as_str() };
+        let state = if Stage::of(fault) == Some(Stage::Open) { "healed" } else { fault.state.as_str() };
         format!("{} {state}", fault.id)
     };
     let mut faults: Vec<&FaultStatus> = faults.iter().collect();
-    faults.sort_by_key(|fault| fault.state == "open");
+    faults.sort_by_key(|fault| Stage::of(fault) == Some(Stage::Open));
     let mut texts: Vec<String> = faults.iter().copied().take(SHOWN).map(one).collect();
     if faults.len() > SHOWN {
         texts.push(format!("and {} more", faults.len() - SHOWN));

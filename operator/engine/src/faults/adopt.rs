@@ -130,7 +130,10 @@ mod tests {
     #[test]
     fn a_fault_whose_time_was_over_within_its_lease_has_ended_by_itself() {
         let fault = adopt(left(1_590_000), 1_700_000);
-        assert_eq!((fault.state(), fault.healed_at_ms, fault.was_proven), ("open", Some(1_601_000), true));
+        assert_eq!(
+            (fault.stage().as_str(), fault.healed_at_ms, fault.was_proven),
+            ("open", Some(1_601_000), true)
+        );
         assert_eq!(adopt(left(1_590_000), 1_600_400).healed_at_ms, Some(1_600_400));
     }
 
@@ -138,7 +141,7 @@ mod tests {
     fn an_adopted_fault_keeps_its_planned_end() {
         let before = Instant::now();
         let fault = adopt(left(1_100_000), 1_123_999);
-        assert_eq!((fault.state(), fault.healed_at_ms, fault.was_proven), ("applying", None, true));
+        assert_eq!((fault.stage().as_str(), fault.healed_at_ms, fault.was_proven), ("applying", None, true));
         let (ends, ends_ms) = fault.until.unwrap();
         assert_eq!(ends_ms, 1_600_000);
         let left = Duration::from_millis(1_600_000 - 1_123_999);
@@ -149,7 +152,7 @@ mod tests {
     fn a_fault_whose_lease_may_have_expired_is_not_applied_again() {
         // A renewal was due within six seconds of the stored state.
         let fault = adopt(left(1_100_000), 1_124_000);
-        assert_eq!((fault.state(), fault.healed_at_ms), ("violated", Some(1_124_000)));
+        assert_eq!((fault.stage().as_str(), fault.healed_at_ms), ("violated", Some(1_124_000)));
         let fault = adopt(left(1_100_000), 1_162_000);
         assert_eq!((fault.is_open(), fault.healed_at_ms), (true, Some(1_130_000)));
         assert!(
@@ -163,7 +166,7 @@ mod tests {
     fn a_fault_that_was_healed_before_its_adoption_is_not_violated() {
         let over = Adopted { is_over: true, healed_at_ms: Some(1_099_000), ..left(1_100_000) };
         let fault = adopt(over, 1_162_000);
-        assert_eq!((fault.state(), fault.healed_at_ms), ("open", Some(1_099_000)));
+        assert_eq!((fault.stage().as_str(), fault.healed_at_ms), ("open", Some(1_099_000)));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use netsplit_plan::{
 use netsplit_spec::Links;
 use tokio::time::Instant;
 
-use super::{Shape, failing_disks::Aftermath, interposed::Interposed, nodes::Stopping, unix_ms};
+use super::{Shape, Stage, failing_disks::Aftermath, interposed::Interposed, nodes::Stopping, unix_ms};
 
 /// The age after which evidence is outdated. An agent has the same time to answer.
 const FRESH: Duration = Duration::from_secs(2);
@@ -160,18 +160,17 @@ impl Fault {
         self.change.as_ref().is_some_and(|change| self.quality() != Some(change.links))
     }
 
-    /// Returns the fault's state as one word, for users and scripts.
-    pub fn state(&self) -> &'static str {
+    pub fn stage(&self) -> Stage {
         if !self.violations.is_empty() {
-            "violated"
+            Stage::Violated
         } else if self.is_open() {
-            "open"
+            Stage::Open
         } else if self.healed_at_ms.is_some() {
-            "healing"
+            Stage::Healing
         } else if self.is_proven() {
-            "proven"
+            Stage::Proven
         } else {
-            "applying"
+            Stage::Applying
         }
     }
 

@@ -19,6 +19,7 @@ mod processes;
 mod settings;
 mod shape;
 mod shutdowns;
+mod stage;
 mod upgrades;
 mod upkeep;
 
@@ -40,6 +41,7 @@ use netsplit_plan::{
 };
 use parking_lot::RwLock;
 pub use shape::Shape;
+pub use stage::Stage;
 use tokio::{
     sync::{Mutex, watch},
     time::Instant,

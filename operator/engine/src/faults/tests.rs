@@ -132,7 +132,7 @@ async fn measured(mistake: fn(&mut LinkRequest)) -> (Option<String>, String) {
     let seen = backend.links().await.unwrap();
     table.judge_links(&mut *table.entries.lock().await, seen).await;
     let fault = table.watch().borrow()[0].clone();
-    (table.links_seen().review.base_problem, format!("{}: {}", fault.state(), fault.evidence_text()))
+    (table.links_seen().review.base_problem, format!("{}: {}", fault.stage().as_str(), fault.evidence_text()))
 }
 
 #[tokio::test]

@@ -21,6 +21,7 @@ use netsplit_cli_base::{
 use netsplit_core::{Action, Address, Hash, ledger::LockState};
 use netsplit_host::Usage;
 use netsplit_plan::{PlannedNode, TestnetPlan, plan_testnet};
+use netsplit_proto::control::NodeState;
 use netsplit_report::table;
 use serde::Serialize;
 use serde_json::json;
@@ -91,7 +92,7 @@ pub(crate) async fn ledger(found: &Found, plan: &TestnetPlan, pinned: Option<&st
         .filter(|node| plan.node(&node.name).is_some_and(PlannedNode::serves_honestly))
         .collect();
     nodes.sort_by_key(|node| {
-        Reverse((Some(&*node.name) == pinned, node.state == "running", node.final_height))
+        Reverse((Some(&*node.name) == pinned, node.state() == NodeState::Running, node.final_height))
     });
     let names: Vec<_> = nodes.iter().map(|node| node.name.clone()).collect();
     if let Some(unknown) = pinned.filter(|pinned| !names.iter().any(|name| name == pinned)) {

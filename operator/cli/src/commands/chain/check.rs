@@ -18,7 +18,7 @@ use netsplit_declared::{Declared, Step};
 use netsplit_host::paths::TestnetDir;
 use netsplit_load::LoadGenerator;
 use netsplit_plan::{TestnetPlan, plan_testnet};
-use netsplit_proto::control::{Node, Testnet as State};
+use netsplit_proto::control::{Node, NodeState, Testnet as State};
 use netsplit_spec::{Declaration, Document, Testnet};
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -210,7 +210,7 @@ impl Trial<'_> {
         let network = network::of(&self.chain, &*launched.handle, &state);
         let clients: Vec<_> =
             state.nodes.iter().map(|node| self.chain.client(&node.name, &network)).collect();
-        let all_run = state.nodes.iter().all(|node| node.state == "running");
+        let all_run = state.nodes.iter().all(|node| node.state() == NodeState::Running);
         let answers = all_run && self.ask_status(&clients).await;
         if answers {
             start::spinning("making the chain's own calls", self.try_hooks(&network, &state)).await?;
@@ -322,11 +322,12 @@ impl Trial<'_> {
     /// Records the open ports and the end of the log of the node that is furthest behind. A node that is not
     /// running is preferred.
     async fn explain_start(&mut self, testnet: &str, state: &State) -> Result<()> {
-        let Some(node) = state.nodes.iter().min_by_key(|node| (node.state == "running", node.final_height))
+        let Some(node) =
+            state.nodes.iter().min_by_key(|node| (node.state() == NodeState::Running, node.final_height))
         else {
             return Ok(());
         };
-        if node.pid != 0 && node.state == "running" {
+        if node.pid != 0 && node.state() == NodeState::Running {
             let open: Vec<String> = listeners::of(node.pid).iter().map(ToString::to_string).collect();
             let open = if open.is_empty() { "no TCP port".to_owned() } else { open.join(", ") };
             let api = self.declaration_of(&node.name).ports.api;
@@ -340,7 +341,7 @@ impl Trial<'_> {
         let lines: Vec<&str> = log.lines().collect();
         let end = lines[lines.len().saturating_sub(LOG_LINES)..].join("\n    ");
         let end = if end.is_empty() { "is empty".to_owned() } else { format!("ends with:\n    {end}") };
-        self.found.notes.push(format!("the log of {} ({}) {end}", node.name, node.state));
+        self.found.notes.push(format!("the log of {} ({}) {end}", node.name, node.state_text));
         Ok(())
     }
 

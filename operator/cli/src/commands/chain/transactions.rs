@@ -12,6 +12,7 @@ use netsplit_chain_api::{BlocksQuery, Chain as _, ChainClient, LoadSource, Netwo
 use netsplit_declared::Declared;
 use netsplit_load::{LoadConfig, LoadGenerator};
 use netsplit_plan::TestnetPlan;
+use netsplit_proto::control::NodeState;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::network;
@@ -45,7 +46,9 @@ pub(super) async fn load_when_idle(
         sleep(POLL).await;
         let Some(found) = target.get(testnet).await? else { continue };
         let nodes = &found.state.nodes;
-        if !nodes.is_empty() && nodes.iter().all(|node| node.state == "running" && !node.api.is_empty()) {
+        if !nodes.is_empty()
+            && nodes.iter().all(|node| node.state() == NodeState::Running && !node.api.is_empty())
+        {
             break found;
         }
     };

@@ -1,6 +1,6 @@
 //! The part of `netsplit status` that shows the processes of nodes with sidecars.
 
-use netsplit_proto::control::{Node, Process};
+use netsplit_proto::control::{Node, Process, ProcessState};
 use netsplit_report::{mebibytes, table};
 use serde_json::{Value, json};
 
@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 pub(super) fn table(nodes: &[Node]) -> String {
     let mut rows = Vec::new();
     for node in nodes {
-        for process in node.processes.iter().filter(|process| !process.state.is_empty()) {
+        for process in node.processes.iter().filter(|process| process.state() != ProcessState::Unknown) {
             rows.push(vec![
                 format!("{}/{}", node.name, process.name),
-                process.state.clone(),
+                process.state().to_string(),
                 process.restarts.to_string(),
                 mebibytes(process.memory_bytes),
                 process.last_exit.clone(),
@@ -26,10 +26,10 @@ pub(super) fn table(nodes: &[Node]) -> String {
 
 /// Returns a process as JSON. Scripts rely on the keys, so do not rename them.
 pub(super) fn json(process: &Process) -> Value {
-    let is_known = !process.state.is_empty();
+    let is_known = process.state() != ProcessState::Unknown;
     json!({
         "name": process.name,
-        "state": is_known.then_some(&process.state),
+        "state": is_known.then(|| process.state().to_string()),
         "restarts": is_known.then_some(process.restarts),
         "memoryBytes": (process.memory_bytes > 0).then_some(process.memory_bytes),
         "lastExit": (!process.last_exit.is_empty()).then_some(&process.last_exit),
