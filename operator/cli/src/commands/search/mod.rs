@@ -34,31 +34,29 @@ pub async fn explore(target: &dyn Target, args: &ExploreArgs) -> Result<ExitCode
         checks::ensure(experiment, &subject.testnet.started_for(experiment), target.kind())?;
     }
     let mut warnings = Vec::from_iter(choice::warn(&subject.testnet, target.kind()));
-    if !args.no_vary && !subject.settings.varies {
-        let warning = format!(
-            "the testnet is not varied, because the search in {} began without that: name another folder with --report",
-            args.report.display()
-        );
+    let mut warn = |warning: String| {
         eprintln!("warning: {warning}");
         warnings.push(warning);
+    };
+    if !args.no_vary && !subject.settings.varies {
+        warn(format!(
+            "the testnet is not varied, because the search in {} began without that: name another folder with --report",
+            args.report.display()
+        ));
     }
     if subject.settings.varies
         && let Err(error) = target.check(&subject.generator.varied_example()).await
     {
         target.check(&subject.testnet).await?;
-        let warning = format!("the testnet is not varied, because its Chain refuses that: {error:#}");
-        eprintln!("warning: {warning}");
-        warnings.push(warning);
+        warn(format!("the testnet is not varied, because its Chain refuses that: {error:#}"));
         subject = subject.unvaried()?;
     }
     let Subject { settings, generator, .. } = &subject;
     for group in generator.customized_groups() {
-        let warning = format!(
+        warn(format!(
             "the group `{group}` is not varied, because it has its own `args`, `env`, `files`, `patches` or \
              `sidecars`: set the parameters in the Chain's `vary` yourself, or pass --no-vary"
-        );
-        eprintln!("warning: {warning}");
-        warnings.push(warning);
+        ));
     }
     let testnet = generator.testnet().clone();
     let unavailable = unavailable_kinds(target, generator, &testnet).await?;
