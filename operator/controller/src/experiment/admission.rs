@@ -31,9 +31,20 @@ pub async fn definitions(context: &Context, experiment: &Experiment, is_ready: b
     }
 }
 
+/// Refuses a run that has not begun, or holds it back, if its testnet cannot take it.
+pub async fn testnet(ready: &Ready) -> Option<NotRunning> {
+    if ready.status.started_at.is_some() {
+        return None;
+    }
+    match pods(ready).or_else(|| agents(ready)) {
+        None => secrets(ready).await,
+        refused => refused,
+    }
+}
+
 /// Refuses a judged run on pods that still run an earlier spec of the testnet.
-pub fn pods(ready: &Ready) -> Option<NotRunning> {
-    if ready.status.started_at.is_some() || ready.valid.is_manual {
+fn pods(ready: &Ready) -> Option<NotRunning> {
+    if ready.valid.is_manual {
         return None;
     }
     let (namespace, testnet) = &ready.testnet;
@@ -46,10 +57,7 @@ pub fn pods(ready: &Ready) -> Option<NotRunning> {
 }
 
 /// Refuses a run, also that of a manual fault, whose faults another release would have to apply and prove.
-pub fn agents(ready: &Ready) -> Option<NotRunning> {
-    if ready.status.started_at.is_some() {
-        return None;
-    }
+fn agents(ready: &Ready) -> Option<NotRunning> {
     match ready.backend.agents() {
         Ok(agents) => outdated::agents(&agents)
             .map(|why| NotRunning::invalid(vec![format!("testnet {}: {why}", ready.testnet.1)])),
@@ -58,10 +66,7 @@ pub fn agents(ready: &Ready) -> Option<NotRunning> {
 }
 
 /// Holds a run back until the Secrets that it refers to can be read.
-pub async fn secrets(ready: &Ready) -> Option<NotRunning> {
-    if ready.status.started_at.is_some() {
-        return None;
-    }
+async fn secrets(ready: &Ready) -> Option<NotRunning> {
     let (wanted, written) = &ready.secrets;
     let error = ready.backend.keep_secrets(wanted, written).await.err()?;
     Some(NotRunning::waits(format!("waits for a Secret: {error}")))

@@ -106,9 +106,7 @@ async fn reconcile(object: Arc<Guarded<Experiment>>, shared: Arc<Shared>) -> Res
             "waits until testnet {} is updated; its pods are replaced one at a time",
             ready.testnet.1
         )),
-        Ok(ready) if let Some(refused) = admission::pods(&ready) => refused,
-        Ok(ready) if let Some(refused) = admission::agents(&ready) => refused,
-        Ok(ready) if let Some(waits) = admission::secrets(&ready).await => waits,
+        Ok(ready) if let Some(held) = admission::testnet(&ready).await => held,
         Ok(ready) => {
             drive::start(context, ready);
             return Ok(Action::await_change());
