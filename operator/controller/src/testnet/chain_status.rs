@@ -96,4 +96,16 @@ pub(super) mod tests {
         assert_eq!((fixed.valid, fixed.problem), (Some(true), None));
         assert!(fixed.conditions.iter().all(|one| one.status == (one.type_ == "Ready").into()));
     }
+
+    #[tokio::test]
+    async fn only_a_status_that_has_changed_is_written() {
+        let refusing = |_: http::Request<kube::client::Body>| async {
+            Err::<http::Response<kube::client::Body>, _>("refused")
+        };
+        let client = Client::new(tower::service_fn(refusing), "default");
+        let mut chain = with_api_port(80);
+        publish(&client, &chain).await.unwrap_err();
+        chain.status = Some(status_of(&chain));
+        assert_eq!(publish(&client, &chain).await.unwrap(), Action::await_change());
+    }
 }
