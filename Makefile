@@ -144,7 +144,7 @@ lint: setup
 doc: setup ## build the documentation of all crates into target/doc, and fail on any warning
 	RUSTDOCFLAGS='-D warnings' $(CARGO) doc --locked --workspace --no-deps --document-private-items --keep-going
 
-walls: ## check the rules of ARCHITECTURE.md for dependencies between crates, and that the compiled contracts are up to date
+walls: ## check the rules for dependencies between crates, and that the compiled contracts are up to date
 	scripts/check-walls.sh
 	scripts/contracts.sh --check
 

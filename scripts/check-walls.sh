@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Refuses dependencies that cross a wall of ARCHITECTURE.md: pure crates decide, outer crates act.
+# Refuses dependencies that cross a wall: pure crates decide, outer crates act.
 set -euo pipefail
 
 failed=0
