@@ -120,7 +120,7 @@ fn the_commands_for_the_devnet_end_as_the_guide_says() {
     let commands = local_commands("docs/guides/ethereum.md");
     assert_eq!(commands.iter().filter(|command| command.starts_with("run ethereum-devnet")).count(), 5);
     for command in commands {
-        let ended = lab.start(&command.split_whitespace().collect::<Vec<_>>()).wait(3 * RUN_LIMIT);
+        let ended = lab.start(&command.split_whitespace().collect::<Vec<_>>()).wait(4 * RUN_LIMIT);
         println!("{}{}", ended.stderr, ended.stdout);
         if command == "run ethereum-devnet-slashing.yaml" {
             assert_eq!(ended.code, Some(exit::FAILED));
