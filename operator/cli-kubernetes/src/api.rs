@@ -318,7 +318,7 @@ impl Cluster {
             self.pods().get(&name).await.map_err(|error| self.explain(error, "cannot read the pod"))?;
         let deleted = self.pods().delete(&name, &DeleteParams::default()).await;
         deleted.map_err(|error| self.explain(error, "cannot delete the pod"))?;
-        let deadline = Instant::now() + BACK_DEADLINE + spec.with_current_rules().extra_shutdown_time();
+        let deadline = Instant::now() + BACK_DEADLINE + spec.extra_shutdown_time();
         loop {
             let now = self.pods().get_opt(&name).await?;
             let is_new = |pod: &Pod| pod.metadata.uid != before.metadata.uid;

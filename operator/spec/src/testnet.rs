@@ -206,8 +206,9 @@ impl Testnet {
     /// grace period.
     pub fn extra_shutdown_time(&self) -> Duration {
         const DEFAULT_GRACE: Duration = Duration::from_secs(5);
+        let current = self.with_current_rules();
         let of_group = |group: &NodeGroup| {
-            let grace = self.declaration_of(group).and_then(|chain| chain.grace_period);
+            let grace = current.declaration_of(group).and_then(|chain| chain.grace_period);
             grace.unwrap_or(DEFAULT_GRACE).saturating_mul(self.processes_of(group).names().count() as u32)
         };
         self.nodes.iter().map(of_group).max().unwrap_or_default().saturating_sub(DEFAULT_GRACE)

@@ -74,7 +74,7 @@ pub async fn end(dir: &TestnetDir) -> Result<()> {
         }
     }
     // A testnet has to be stopped even if its spec cannot be read.
-    let extra = launch::kept_spec(dir).map_or_default(|spec| spec.with_current_rules().extra_shutdown_time());
+    let extra = launch::kept_spec(dir).map_or_default(|spec| spec.extra_shutdown_time());
     let deadline = Instant::now() + STOP_DEADLINE + extra;
     // The namespaces and nodes end with the supervisor, however it exits. Its lock is free after that.
     while !lock::is_free(&dir.lock_file())? {

@@ -157,6 +157,7 @@ fn a_stored_chain_that_is_no_longer_bundled_must_keep_its_blocks() {
     let judged = testnet.with_current_rules().declaration.clone().unwrap();
     assert_eq!(judged.lowest_height.as_deref(), Some("1"));
     assert_eq!(judged.grace_period, Some(std::time::Duration::from_mins(1)));
+    assert_eq!(testnet.extra_shutdown_time().as_secs(), 55);
 }
 
 #[test]
