@@ -6,8 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use netsplit_engine::RunView;
-use netsplit_engine::faults::Stage;
+use netsplit_engine::{RunView, faults::Stage};
 use netsplit_plan::experiment::{Phase, PowerLoss, TimelineKind};
 
 use crate::{

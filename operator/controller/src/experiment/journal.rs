@@ -5,8 +5,10 @@ use std::{sync::Arc, time::Duration};
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use kube::{Api, core::Status};
-use netsplit_engine::faults::Stage;
-use netsplit_engine::{Session, faults::Fault};
+use netsplit_engine::{
+    Session,
+    faults::{Fault, Stage},
+};
 use netsplit_plan::experiment::{Observed, Phase, State};
 use netsplit_spec::crd::{Experiment, ExperimentStatus, FaultStatus, set_condition, set_progress_of_verdict};
 use parking_lot::Mutex;
