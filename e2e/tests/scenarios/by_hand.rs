@@ -45,6 +45,28 @@ fn a_load_by_hand_goes_before_the_testnets_own() {
     here.nothing_left();
 }
 
+#[test]
+fn a_file_that_cannot_start_does_not_end_the_running_testnet() {
+    let lab = Lab::new();
+    let file = |more_groups: &str| {
+        let text = format!(
+            "{{apiVersion: netsplit.dev/v1alpha1, kind: Testnet, metadata: {{name: kept}}, spec: {{blockTime: 200ms, \
+             nodes: [{{name: validator}}{more_groups}]}}}}"
+        );
+        lab.write("kept.yaml", &text)
+    };
+    lab.ok(&["up", "-f", &file(""), "--detach"]);
+    let pid = lab.status("kept").nodes[0].pid;
+    let broken = file(", {name: full, role: full, program: ./missing}");
+    // The first restarts the testnet with its data, and the second replaces it.
+    for option in [None, Some("--fresh")] {
+        let ended = lab.run(&Vec::from_iter(["up", "-f", &broken, "--detach"].into_iter().chain(option)));
+        assert!(ended.code == Some(exit::USAGE) && ended.stderr.contains("./missing"), "{ended:#?}");
+        assert_eq!(lab.status("kept").nodes[0].pid, pid, "{option:?}");
+    }
+    lab.ok(&["down"]);
+}
+
 /// Scripts depend on these keys. A failure lists the keys that are missing from `shapes.txt` (`+`) and those
 /// that are missing from the JSON (`-`).
 #[test]

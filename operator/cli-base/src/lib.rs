@@ -1,6 +1,8 @@
 //! What the crates of the command line share.
 //!
 //! * [`targets`] has the traits against which every command is written, wherever its testnet runs.
+//! * [`admission`] is the way from a user's testnet to one that can be launched. It applies the target's [`rules`], and
+//!   the [`checks`] of its experiments.
 //! * [`output`] is the only way to print. A crate imports its macros with `#[macro_use] extern crate`.
 //! * [`shutdown`] is the only listener for Ctrl-C and SIGTERM.
 //! * [`units`] parses the values of options, such as `20s`.
@@ -16,7 +18,10 @@
 #[macro_use]
 pub mod output;
 
+pub mod admission;
+pub mod checks;
 pub mod errors;
+pub mod rules;
 pub mod shutdown;
 pub mod targets;
 pub mod units;

@@ -2,13 +2,14 @@
 //! types of the control protocol. Both traits are implemented for this machine and for Kubernetes.
 
 use std::{
+    path::PathBuf,
     process::ExitCode,
+    rc::Rc,
     time::{Duration, Instant},
 };
 
 use anyhow::Result;
 use async_trait::async_trait;
-use clap::ValueEnum;
 use futures::stream::BoxStream;
 use jiff::Timestamp;
 pub use netsplit_backend::{Check, CheckStatus};
@@ -23,18 +24,15 @@ use netsplit_proto::control::{
 use netsplit_spec::{Experiment, Testnet};
 use serde::Serialize;
 
-use crate::shutdown::Interrupt;
+use crate::{
+    admission::{Launcher, Purpose, Resolved},
+    rules::Rules,
+    shutdown::Interrupt,
+};
 
 /// A stream of states or events. Dropping the stream stops the activity that it reports on, if only the
 /// caller needed that activity.
 pub type Updates<T> = BoxStream<'static, Result<T>>;
-
-/// The kind of a [`Target`], which `--on` selects.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum TargetKind {
-    Machine,
-    Kubernetes,
-}
 
 /// A place that runs testnets: this machine, or a namespace of a cluster.
 #[async_trait(?Send)]
@@ -42,8 +40,7 @@ pub trait Target {
     /// Returns the place as a phrase that can end a sentence, such as `here`.
     fn place(&self) -> String;
 
-    /// Returns whether this target is the machine or Kubernetes.
-    fn kind(&self) -> TargetKind;
+    fn rules(&self) -> Rc<dyn Rules>;
 
     /// Returns the start of a command line for this target, for use in hints. It includes the options that
     /// select the target, because the same name may refer to a different testnet elsewhere.
@@ -70,37 +67,32 @@ pub trait Target {
     /// Returns the names of the stopped testnets that can be resumed.
     async fn stopped(&self) -> Result<Vec<String>>;
 
-    /// Fails if [`Self::launch`] would reject this testnet. Starts nothing.
-    async fn check(&self, testnet: &Testnet) -> Result<()>;
+    /// Returns the spec with which the data of this testnet would resume, if the target keeps any.
+    fn kept_spec(&self, _name: &str) -> Option<Testnet> {
+        None
+    }
 
-    /// Lets later calls of [`Self::launch`] reuse the output of equal setup ceremonies, if the target can.
+    /// The target's part of [`admit`](crate::admission::admit), which commands call instead. Fails if the testnet or
+    /// an upgrade of its experiments cannot start here.
+    async fn prepare(&self, resolved: Resolved, purpose: Purpose<'_>) -> Result<Box<dyn Launcher>>;
+
+    /// Lets later launches reuse the output of equal setup ceremonies, if the target can.
     fn reuse_ceremonies(&self) -> Result<()> {
         Ok(())
     }
 
-    /// Starts a testnet for one run. If its name is in use, the target may choose another name, which it
-    /// prints. If `own` is set and the target supports it, the testnet stops when the returned states are
-    /// dropped.
-    ///
-    /// A signal causes an [`Interrupted`](crate::shutdown::Interrupted) error only while nothing has been
-    /// started. A later signal is left to the caller, which receives the testnet and can stop it. The same
-    /// applies to [`Self::up`] and [`Self::resume`].
-    async fn launch(&self, testnet: &Testnet, own: bool, interrupt: &Interrupt) -> Result<Launched>;
+    /// Returns whether a testnet's name can be used again as soon as it has been taken down.
+    fn frees_names_at_once(&self) -> bool;
 
-    /// Starts a testnet for `netsplit up`. A stopped testnet resumes with its data, unless `fresh` is set.
-    async fn up(
-        &self,
-        testnet: &Testnet,
-        own: bool,
-        fresh: bool,
-        observe: Observe,
-        interrupt: &Interrupt,
-    ) -> Result<Launched>;
+    /// Returns the folder with a node's data, if that is on this machine.
+    fn node_folder(&self, _testnet: &str, _node: &str) -> Result<Option<PathBuf>> {
+        Ok(None)
+    }
 
     /// Rejects options that cannot work here, before anything is started or removed.
     fn check_observe(&self, observe: Observe) -> Result<()>;
 
-    /// Resumes a stopped testnet.
+    /// Resumes a stopped testnet. Signals act as in [`Admitted::launch`](crate::admission::Admitted::launch).
     async fn resume(&self, name: &str, interrupt: &Interrupt) -> Result<Launched>;
 
     /// Cleans up after a testnet that did not start, and returns a hint for the user. Unless a signal
@@ -149,6 +141,21 @@ pub trait Handle {
     /// Returns a connector for a node's API, which listens on `port` inside the testnet.
     fn connector(&self, node: &Node, port: u16) -> Connector;
 
+    /// Fails if a program, a script or an image of a run is no longer the one that the nodes in `state` run.
+    async fn ensure_same_software(
+        &self,
+        _state: &State,
+        _testnet: &Testnet,
+        _experiment: &Experiment,
+    ) -> Result<()> {
+        Ok(())
+    }
+
+    /// Makes the images available that the testnet will need, if the target does not pull them by itself.
+    async fn fetch_images(&self, _testnet: &Testnet, _need: Need<'_>) -> Result<()> {
+        Ok(())
+    }
+
     /// Applies these differences between a file and the running testnet. If they cannot be applied, changes
     /// nothing and returns an error that names the command to use instead.
     async fn change(&self, file: &str, wanted: &Testnet, differences: &[Difference]) -> Result<()>;
@@ -188,6 +195,15 @@ pub trait Handle {
 
     /// Runs a command for a node, attached to the caller's terminal, and returns its exit code.
     async fn exec(&self, node: &str, command: &[String]) -> Result<ExitCode>;
+}
+
+/// What needs images.
+#[derive(Clone, Copy, Debug)]
+pub enum Need<'a> {
+    /// The nodes, their sidecars and the ceremony.
+    Testnet,
+    /// The upgrades of this experiment.
+    Upgrades(&'a Experiment),
 }
 
 /// An entry of `netsplit doctor --json`.

@@ -1,25 +1,18 @@
 //! Reads the Chains that users have applied to a namespace, for testnets whose Chain is in no file.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{collections::HashMap, time::Duration};
 
 use anyhow::{Context as _, Result};
 use kube::ResourceExt as _;
 use netsplit_chain_api::Catalog;
+use netsplit_cli_base::rules::ChainLookup;
 use netsplit_controller::plain::MADE_BY;
-use netsplit_spec::{Declaration, bundled};
+use netsplit_spec::bundled;
 use parking_lot::Mutex;
 
 use super::api::Cluster;
 
 const READ_LIMIT: Duration = Duration::from_secs(30);
-
-/// The result of looking for a Chain. The texts are messages for the user.
-#[derive(Clone, Debug)]
-pub enum ChainLookup {
-    Found(Arc<Declaration>),
-    Invalid(String),
-    Unavailable(String),
-}
 
 /// The Chains of one namespace. The cluster is not contacted until one of them is needed.
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 //! * [`Kubernetes`] is the [`Target`] of `--on kubernetes`. It communicates only with the API server: testnets and
 //!   experiments are objects in one namespace, and an operator reconciles them. `api.rs` makes the requests,
 //!   `handle.rs` has the operations on one testnet, and `doctor.rs` checks a cluster.
-//! * [`AppliedChains`] reads the Chains that users have applied to a namespace.
+//! * [`ClusterRules`] says what any cluster accepts, and reads the Chains that users have applied to a namespace.
 //! * [`pod_agent`] and [`pod_setup`] are the entry points of the helper containers in a testnet's pods.
 //!
 //! This crate knows no particular chain. The program passes in its [`Catalog`].
@@ -39,12 +39,16 @@ mod operator;
 mod page;
 pub mod pod_agent;
 pub mod pod_setup;
+mod rules;
 mod run;
 mod secrets;
 mod state;
 mod strict;
 
-use std::time::{Duration, Instant};
+use std::{
+    rc::Rc,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Result, bail};
 use async_trait::async_trait;
@@ -52,11 +56,12 @@ use futures::{StreamExt as _, stream};
 use netsplit_backend_kubernetes::{Sources, TESTNET_LABEL};
 use netsplit_chain_api::{ArtifactsError, Catalog};
 use netsplit_cli_base::{
+    admission::{Launcher, Purpose, Resolved},
+    rules::Rules,
     shutdown::Interrupt,
-    targets::{DoctorEntry, Found, Launched, LogEntry, Logged, Target, TargetKind, Updates, runs_already},
+    targets::{DoctorEntry, Found, Launched, LogEntry, Logged, Target, Updates, runs_already},
 };
 use netsplit_control::options::Observe;
-use netsplit_controller::object_size;
 use netsplit_host::Usage;
 use netsplit_plan::plan_testnet;
 use netsplit_proto::control::{Testnet as State, TestnetState};
@@ -65,7 +70,7 @@ use netsplit_spec::{
     crd::{self, SecretFields},
 };
 
-pub use self::applied_chains::{AppliedChains, ChainLookup};
+pub use self::rules::ClusterRules;
 use self::{api::Cluster, early_exits::EarlyExits, handle::Applied, operator::FirstReconcile};
 
 /// The polling intervals for a testnet that is starting and for one that is running.
@@ -75,20 +80,23 @@ const LOOK_EVERY: (Duration, Duration) = (Duration::from_millis(250), Duration::
 const RETRY_FOR: Duration = Duration::from_secs(30);
 
 /// The testnets of one namespace of a cluster.
+#[derive(Clone)]
 #[allow(missing_debug_implementations, reason = "the client of kube has none")]
-pub struct Kubernetes(Cluster);
+pub struct Kubernetes {
+    cluster: Cluster,
+    rules: Rc<ClusterRules>,
+}
 
 impl Kubernetes {
-    /// Connects to the cluster of the kubeconfig's current context. Uses the context's namespace if
-    /// `namespace` is `None`.
-    pub async fn connect(namespace: Option<String>, catalog: Catalog) -> Result<Self> {
-        Cluster::connect(namespace, catalog).await.map(Self)
+    /// Connects to the cluster of the kubeconfig's current context.
+    pub async fn connect(rules: Rc<ClusterRules>) -> Result<Self> {
+        Ok(Self { cluster: Cluster::connect(rules.namespace.clone(), rules.catalog()).await?, rules })
     }
 
     /// Returns the error for `stop` and `start`, which are not supported on Kubernetes. It names the
     /// `kubectl` commands that have the same effect if the nodes' data is on volumes.
     fn cannot_stop(&self, name: &str) -> anyhow::Error {
-        let namespace = &self.0.namespace;
+        let namespace = &self.cluster.namespace;
         Usage(format!(
             "on Kubernetes a node's data is deleted with its testnet, so netsplit cannot stop one there. A testnet with `storage` keeps its \
              data without pods: `kubectl -n {namespace} annotate testnet/{name} netsplit.dev/paused=true`, then `kubectl -n {namespace} scale \
@@ -98,23 +106,23 @@ impl Kubernetes {
     }
 
     async fn found(&self, object: crd::Testnet) -> Result<Found> {
-        let state = state::look(&self.0, &object).await?;
-        Ok(Found { state, belongs_to_run: false, handle: Box::new(Applied::of(&self.0, &object)?) })
+        let state = state::look(&self.cluster, &object).await?;
+        Ok(Found { state, belongs_to_run: false, handle: Box::new(Applied::of(&self.cluster, &object)?) })
     }
 }
 
 #[async_trait(?Send)]
 impl Target for Kubernetes {
-    fn kind(&self) -> TargetKind {
-        TargetKind::Kubernetes
+    fn rules(&self) -> Rc<dyn Rules> {
+        self.rules.clone()
     }
 
     fn place(&self) -> String {
-        format!("in namespace {}", self.0.namespace)
+        format!("in namespace {}", self.cluster.namespace)
     }
 
     fn command(&self) -> String {
-        format!("netsplit --on kubernetes --namespace {}", self.0.namespace)
+        format!("netsplit --on kubernetes --namespace {}", self.cluster.namespace)
     }
 
     fn default_timeout(&self) -> Duration {
@@ -122,12 +130,12 @@ impl Target for Kubernetes {
     }
 
     async fn doctor(&self) -> Result<Vec<DoctorEntry>> {
-        Ok(doctor::examine(&self.0).await.into_iter().map(DoctorEntry::from).collect())
+        Ok(doctor::examine(&self.cluster).await.into_iter().map(DoctorEntry::from).collect())
     }
 
     async fn get(&self, name: &str) -> Result<Option<Found>> {
-        let found = self.0.testnets().get_opt(name).await;
-        match found.map_err(|error| self.0.explain(error, "cannot read the testnet"))? {
+        let found = self.cluster.testnets().get_opt(name).await;
+        match found.map_err(|error| self.cluster.explain(error, "cannot read the testnet"))? {
             Some(object) => self.found(object).await.map(Some),
             None => Ok(None),
         }
@@ -135,14 +143,14 @@ impl Target for Kubernetes {
 
     async fn all(&self) -> Result<Vec<Found>> {
         let mut all = Vec::new();
-        for object in self.0.list(&self.0.testnets()).await? {
+        for object in self.cluster.list(&self.cluster.testnets()).await? {
             all.push(self.found(object).await?);
         }
         Ok(all)
     }
 
     async fn names(&self) -> Result<Vec<String>> {
-        let all = self.0.list(&self.0.testnets()).await?;
+        let all = self.cluster.list(&self.cluster.testnets()).await?;
         Ok(all.into_iter().filter_map(|object| object.metadata.name).collect())
     }
 
@@ -150,55 +158,20 @@ impl Target for Kubernetes {
         Ok(Vec::new())
     }
 
-    async fn check(&self, testnet: &Testnet) -> Result<()> {
-        check_chain(testnet, self.0.catalog)?;
-        if let Some(why) = kubernetes_error(testnet, self.0.catalog) {
+    async fn prepare(&self, resolved: Resolved, purpose: Purpose<'_>) -> Result<Box<dyn Launcher>> {
+        let testnet = resolved.testnet;
+        check_chain(&testnet, self.cluster.catalog)?;
+        if let Some(why) = self.rules.refusal(&testnet) {
             return Err(Usage(format!("testnet `{}` cannot start: {why}", testnet.name)).into());
         }
-        operator::ensure(&self.0).await
+        operator::ensure(&self.cluster).await?;
+        let replaces_failed = matches!(purpose, Purpose::Up { .. });
+        Ok(Box::new(Prepared { target: self.clone(), testnet, replaces_failed }))
     }
 
-    async fn launch(&self, testnet: &Testnet, _own: bool, interrupt: &Interrupt) -> Result<Launched> {
-        let since = Instant::now();
-        let name = testnet.name.clone();
-        check_chain(testnet, self.0.catalog)?;
-        let there = interrupt.unless_signalled(self.get(&name)).await??;
-        if there.as_ref().is_some_and(Found::is_alive) {
-            bail!(runs_already(&self.command(), &name));
-        }
-        interrupt.unless_signalled(operator::ensure(&self.0)).await??;
-        if there.is_some() {
-            interrupt.unless_signalled(ensure_replaceable(&self.0, &name)).await??;
-            interrupt.unless_signalled(self.take_down(&name, false)).await??;
-        }
-        let (stored, values) = secrets::of_testnet(testnet, &crd::SecretValues::new())?;
-        let object = crd::Testnet::of(&stored).map_err(|error| {
-            Usage(format!("testnet `{name}` cannot be converted to a Kubernetes object: {error}"))
-        })?;
-        for declaration in testnet.chain_copies() {
-            self.0.provide(declaration, &name, &SecretFields::of(testnet)).await?;
-        }
-        let object = self.0.create_with(&self.0.testnets(), &object, &values).await?;
-        let handle = Box::new(Applied::created(&self.0, &object, testnet)?);
-        Ok(Launched {
-            name: name.clone(),
-            resumes: false,
-            handle,
-            states: states(self.0.clone(), testnet.clone()),
-            since,
-        })
-    }
-
-    async fn up(
-        &self,
-        testnet: &Testnet,
-        own: bool,
-        _fresh: bool,
-        _: Observe,
-        interrupt: &Interrupt,
-    ) -> Result<Launched> {
-        // Kubernetes keeps no data from an earlier testnet, so there is nothing to resume.
-        self.launch(testnet, own, interrupt).await
+    fn frees_names_at_once(&self) -> bool {
+        // The cluster may still be deleting the testnet's objects.
+        false
     }
 
     fn check_observe(&self, observe: Observe) -> Result<()> {
@@ -223,7 +196,7 @@ impl Target for Kubernetes {
         Ok(Some(format!(
             "the testnet is kept for inspection: `kubectl -n {} describe testnet/{name}`, then `{} down -t {name}` deletes it with \
              its data and volumes",
-            self.0.namespace,
+            self.cluster.namespace,
             self.command()
         )))
     }
@@ -232,39 +205,73 @@ impl Target for Kubernetes {
         if keep_data {
             return Err(self.cannot_stop(name));
         }
-        self.0.take_down(name).await
+        self.cluster.take_down(name).await
     }
 
     async fn logged(&self, testnet: &str) -> Result<Logged> {
-        logs::logged(&self.0, testnet).await
+        logs::logged(&self.cluster, testnet).await
     }
 
     fn log(&self, testnet: &str, node: &str, lines: Option<usize>) -> Updates<LogEntry> {
-        logs::read(&self.0, testnet, node, lines)
+        logs::read(&self.cluster, testnet, node, lines)
     }
 
     async fn end_of_log(&self, testnet: &str, node: &str, most: u64) -> Result<Vec<u8>> {
-        self.0.end_of_log(testnet, node, most).await
+        self.cluster.end_of_log(testnet, node, most).await
     }
 }
 
-/// Returns why a testnet that is valid on one machine cannot run on any Kubernetes cluster, or `None` if it
-/// can.
-pub fn kubernetes_error(testnet: &Testnet, catalog: Catalog) -> Option<String> {
-    if testnet.name.starts_with(|first: char| first.is_ascii_digit()) {
-        return Some(
-            "metadata.name: on Kubernetes it names a Service, and must begin with a letter".to_owned(),
-        );
-    }
-    if let Err(why) = object_size::check(testnet) {
-        return Some(why);
-    }
-    catalog(&plan_testnet(testnet)).ok()?.pods().err()
+/// A testnet that the cluster has admitted.
+struct Prepared {
+    target: Kubernetes,
+    testnet: Testnet,
+    /// Whether it may replace a failed testnet of its name, which may be another user's.
+    replaces_failed: bool,
 }
 
-/// Rejects a chain that has errors or cannot run in pods, and files that are too large.
+#[async_trait(?Send)]
+impl Launcher for Prepared {
+    async fn launch(self: Box<Self>, _own: bool, interrupt: &Interrupt) -> Result<Launched> {
+        let since = Instant::now();
+        interrupt.unless_signalled(self.free_name()).await??;
+        let Self { target: Kubernetes { cluster, .. }, testnet, .. } = *self;
+        let name = testnet.name.clone();
+        let (stored, values) = secrets::of_testnet(&testnet, &crd::SecretValues::new())?;
+        let object = crd::Testnet::of(&stored).map_err(|error| {
+            Usage(format!("testnet `{name}` cannot be converted to a Kubernetes object: {error}"))
+        })?;
+        for declaration in testnet.chain_copies() {
+            cluster.provide(declaration, &name, &SecretFields::of(&testnet)).await?;
+        }
+        let object = cluster.create_with(&cluster.testnets(), &object, &values).await?;
+        let handle = Box::new(Applied::created(&cluster, &object, &testnet)?);
+        Ok(Launched { name, resumes: false, handle, states: states(cluster, testnet), since })
+    }
+}
+
+impl Prepared {
+    /// Removes a testnet of the same name, or fails if that must stay.
+    async fn free_name(&self) -> Result<()> {
+        let (target, name) = (&self.target, &self.testnet.name);
+        match target.get(name).await? {
+            None => Ok(()),
+            Some(found) if found.is_alive() => bail!(runs_already(&target.command(), name)),
+            Some(_) if self.replaces_failed => {
+                ensure_replaceable(&target.cluster, name).await?;
+                target.take_down(name, false).await
+            }
+            Some(_) => bail!(Usage(format!(
+                "testnet `{name}` exists {}, and has failed: `{} down -t {name}` deletes it with its data. To leave it \
+                 alone, give your testnet another name",
+                target.place(),
+                target.command()
+            ))),
+        }
+    }
+}
+
+/// Rejects a chain that has errors or cannot run in pods.
 fn check_chain(testnet: &Testnet, catalog: Catalog) -> Result<()> {
-    let name = &testnet.name;
     netsplit_spec::fits(netsplit_spec::Runtime::Pods, testnet, None)
         .map_err(|problems| Usage(problems.to_string()))?;
     let usage = |mistake: ArtifactsError| Usage(mistake.to_string());
@@ -272,10 +279,7 @@ fn check_chain(testnet: &Testnet, catalog: Catalog) -> Result<()> {
     let chain = catalog(&plan).map_err(usage)?;
     chain.programs(&plan).map_err(usage)?;
     chain.validate().map_err(usage)?;
-    if testnet.declaration.is_some() {
-        chain.pods().map_err(|why| Usage(format!("testnet `{name}` cannot start: {why}")))?;
-    }
-    object_size::check(testnet).map_err(|why| Usage(format!("testnet `{name}` cannot start: {why}")).into())
+    Ok(())
 }
 
 /// Returns a stream that polls the testnet's state. Dropping the stream does not stop the testnet, because no

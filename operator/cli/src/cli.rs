@@ -20,7 +20,6 @@ use netsplit_builtin_cli::{files::FilesArgs, stake::StakeArgs, wallet::WalletArg
 
 pub use self::{documents::*, faults::*, images::*, lifecycle::*, looking::*, nodes::*, searches::*};
 use crate::processes::Process;
-pub use crate::targets::TargetKind;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -43,6 +42,12 @@ impl Cli {
         let mut matches = netsplit.try_get_matches_from_mut(std::env::args_os())?;
         Self::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut netsplit))
     }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum TargetKind {
+    Machine,
+    Kubernetes,
 }
 
 /// Where testnets run.

@@ -1,15 +1,17 @@
 //! Reads files, and finds the testnet or the experiment that a command refers to.
 
 use std::{
+    collections::BTreeSet,
     ffi::OsStr,
     fs::File,
     io::{IsTerminal as _, Read},
     path::{Path, PathBuf},
+    rc::Rc,
     sync::{Arc, OnceLock},
 };
 
 use anyhow::{Context as _, Result};
-use netsplit_cli_kubernetes::{AppliedChains, ChainLookup};
+use netsplit_cli_base::rules::{ChainLookup, Rules};
 use netsplit_spec::{
     Declaration, Document, Experiment, Files, MAX_NAMED_BYTES, NamedFile, Overrides, Problem, Problems,
     Testnet, text::decode,
@@ -23,12 +25,12 @@ const MAX_BYTES: usize = 1 << 20;
 /// The path that stands for standard input.
 const STANDARD_INPUT: &str = "-";
 
-/// The place to look for a Chain that is in no file. It is set only with `--on kubernetes`.
-static APPLIED_CHAINS: OnceLock<AppliedChains> = OnceLock::new();
-
-/// Lets all files that this process reads refer to these Chains. Only the first call has an effect.
-pub fn use_applied_chains(chains: AppliedChains) {
-    APPLIED_CHAINS.get_or_init(|| chains);
+/// What decides how a command reads its files.
+#[derive(Clone)]
+pub struct Reader {
+    /// The target's rules, which find a Chain that is in no file.
+    pub rules: Rc<dyn Rules>,
+    pub set: Overrides,
 }
 
 /// Returns a problem of a whole file.
@@ -55,8 +57,8 @@ pub fn is_folder(path: &Path) -> bool {
 }
 
 /// Reads and parses all documents of a file.
-pub fn read(path: &Path, set: &Overrides) -> Result<Vec<Document>> {
-    parse_at(&text(path)?, path, set)
+pub fn read(path: &Path, reader: &Reader) -> Result<Vec<Document>> {
+    parse_at(&text(path)?, path, reader)
 }
 
 /// Reads the text of a file in any supported encoding. `-` means standard input.
@@ -93,15 +95,15 @@ fn standard_input() -> Result<String> {
 
 /// Parses all documents in a file's text, and loads the files that they refer to. The error lists all
 /// problems.
-pub fn parse_at(text: &str, path: &Path, set: &Overrides) -> Result<Vec<Document>> {
-    check_at(text, path, set).map_err(|problems| {
+pub fn parse_at(text: &str, path: &Path, reader: &Reader) -> Result<Vec<Document>> {
+    check_at(text, path, reader).map_err(|problems| {
         Usage(problems.iter().map(Problem::to_string).collect::<Vec<_>>().join("\n")).into()
     })
 }
 
 /// Does the same as [`parse_at`], but returns the problems individually.
-pub fn check_at(text: &str, path: &Path, set: &Overrides) -> Result<Vec<Document>, Vec<Problem>> {
-    let mut documents = parse_with_chains(text, path, set)?;
+pub fn check_at(text: &str, path: &Path, reader: &Reader) -> Result<Vec<Document>, Vec<Problem>> {
+    let mut documents = parse_with_chains(text, path, reader)?;
     let declarations = documents.iter_mut().flat_map(|document| match document {
         Document::Chain(declaration) => vec![declaration],
         Document::Testnet(testnet) => {
@@ -126,20 +128,22 @@ pub fn check_at(text: &str, path: &Path, set: &Overrides) -> Result<Vec<Document
 
 /// Parses a text with the Chains that it refers to. They come from sibling files, or else from the cluster,
 /// whose Chains take precedence over the bundled ones as they do for the operator.
-fn parse_with_chains(text: &str, path: &Path, set: &Overrides) -> Result<Vec<Document>, Vec<Problem>> {
+fn parse_with_chains(
+    text: &str,
+    path: &Path,
+    Reader { rules, set }: &Reader,
+) -> Result<Vec<Document>, Vec<Problem>> {
     let list = |problems: Problems| problems.iter().cloned().collect::<Vec<_>>();
-    let mut chains = chains_beside(text, path, set).map_err(list)?;
+    let mut missing = set.named_chains(text);
+    let mut chains = chains_beside(&missing, path, set).map_err(list)?;
     let mut unavailable = Vec::new();
-    if let Some(applied) = APPLIED_CHAINS.get() {
-        let mut missing = set.named_chains(text);
-        missing.retain(|wanted| chains.iter().all(|chain| chain.name != *wanted));
-        for wanted in missing {
-            match applied.find(&wanted) {
-                Some(ChainLookup::Found(chain)) => chains.push(chain),
-                Some(ChainLookup::Invalid(why)) => return Err(vec![of_file(path, why)]),
-                Some(ChainLookup::Unavailable(why)) => unavailable.push((format!("chain `{wanted}`"), why)),
-                None => {}
-            }
+    missing.retain(|wanted| chains.iter().all(|chain| chain.name != *wanted));
+    for wanted in missing {
+        match rules.stored_chain(&wanted) {
+            Some(ChainLookup::Found(chain)) => chains.push(chain),
+            Some(ChainLookup::Invalid(why)) => return Err(vec![of_file(path, why)]),
+            Some(ChainLookup::Unavailable(why)) => unavailable.push((format!("chain `{wanted}`"), why)),
+            None => {}
         }
     }
     set.parse(text, &name(path), &named_files(text, path, set), &chains).map_err(|problems| {
@@ -153,20 +157,24 @@ fn parse_with_chains(text: &str, path: &Path, set: &Overrides) -> Result<Vec<Doc
     })
 }
 
-/// Loads from sibling files the Chains that the text refers to but does not define. They take precedence over
+/// Loads from sibling files the Chains that a file refers to but does not define. They take precedence over
 /// the bundled chains. If the file that defines such a Chain has errors, they are reported, because skipping
 /// the file would run a different chain.
-fn chains_beside(text: &str, file: &Path, set: &Overrides) -> Result<Vec<Arc<Declaration>>, Problems> {
+fn chains_beside(
+    named: &BTreeSet<String>,
+    file: &Path,
+    set: &Overrides,
+) -> Result<Vec<Arc<Declaration>>, Problems> {
     let mut found = Vec::new();
-    for wanted in set.named_chains(text) {
+    for wanted in named {
         // If the directory cannot be listed, no Chain is found, and the parser reports the chain as unknown.
-        for path in neighbours(file, &wanted).unwrap_or_default() {
-            let Ok(text) = self::text(&path) else { continue };
-            if !netsplit_spec::declared_chains(&text).contains(&wanted) {
+        for path in neighbours(file, wanted).unwrap_or_default() {
+            let Ok(text) = text(&path) else { continue };
+            if !netsplit_spec::declared_chains(&text).contains(wanted) {
                 continue;
             }
             let read = set.parse(&text, &name(&path), &named_files(&text, &path, set), &[])?;
-            found.extend(chains(read).filter(|chain| chain.name == wanted));
+            found.extend(chains(read).filter(|chain| chain.name == *wanted));
             break;
         }
     }
@@ -294,11 +302,12 @@ fn neighbours(file: &Path, name: &str) -> Result<Vec<PathBuf>> {
 /// after it. Files that do not parse are skipped, because they may be unrelated. The exception is a file that
 /// appears to define the testnet, whose errors are returned if the file is named after the testnet or if no
 /// other file defines it.
-pub fn beside(file: &Path, name: &str, set: &Overrides) -> Result<Option<(PathBuf, Testnet)>> {
+pub fn beside(file: &Path, name: &str, reader: &Reader) -> Result<Option<(PathBuf, Testnet)>> {
+    let set = &reader.set;
     let mut broken = None;
     for path in neighbours(file, name)? {
         let Ok(text) = text(&path) else { continue };
-        match parse_at(&text, &path, set) {
+        match parse_at(&text, &path, reader) {
             Ok(documents) => {
                 if let Ok(testnet) = testnet(documents, "", Some(name)) {
                     return Ok(Some((path, testnet)));
@@ -321,8 +330,8 @@ pub fn beside(file: &Path, name: &str, set: &Overrides) -> Result<Option<(PathBu
 
 /// Returns the sibling file that is named after the testnet, if its definition of the testnet differs from
 /// `used`.
-pub fn conflicting_sibling(file: &Path, used: &Testnet, set: &Overrides) -> Option<PathBuf> {
+pub fn conflicting_sibling(file: &Path, used: &Testnet, reader: &Reader) -> Option<PathBuf> {
     let path = folder(file).join(format!("{}.yaml", used.name));
-    let other = testnet(read(&path, set).ok()?, "", Some(&used.name)).ok()?;
+    let other = testnet(read(&path, reader).ok()?, "", Some(&used.name)).ok()?;
     (other != *used).then_some(path)
 }

@@ -3,13 +3,12 @@
 //! # Where to change what
 //!
 //! * `cli.rs` and `cli/` define the commands, and `commands/` implements them. The parts that depend on where
-//!   the testnet runs are in `local/` and in [`netsplit_cli_kubernetes`].
+//!   the testnet runs are in `local/` and in [`netsplit_cli_kubernetes`], and `selection.rs` chooses between them.
 //! * `processes.rs` defines and runs the operator and the hidden commands.
 //! * [`netsplit_builtin_cli`] has the commands of the built-in chain.
 //! * `folders.rs` and `commands/request.rs` find the files, experiments and testnets that a command line
 //!   refers to.
-//! * `preflight.rs` checks this machine before a testnet starts.
-//! * `images.rs` decides whether a testnet runs in its images, and looks them up.
+//! * [`admission`] checks a testnet, and is the only way to launch it.
 //! * `commands/run.rs` has `Run::on_new`, which makes one run on a new testnet for a command that makes many.
 //! * `commands/suite/` decides what a suite checks first, and how it continues.
 //! * `commands/search/` runs and saves a search.
@@ -27,33 +26,29 @@
 extern crate netsplit_cli_base;
 
 mod chains;
-mod checks;
 mod cli;
 mod commands;
 mod documents;
 mod examples;
 mod folders;
-mod images;
 mod kept_reports;
 mod local;
 mod overrides;
-mod preflight;
 mod problem;
 mod processes;
 mod report_folder;
+mod selection;
 mod tail;
 
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
 use netsplit_builtin_cli::{files, init_contract, stake, wallet};
-use netsplit_cli_base::{output, shutdown, targets, units};
-use netsplit_cli_kubernetes::{AppliedChains, Kubernetes};
+use netsplit_cli_base::{admission, checks, output, shutdown, targets, units};
 
 use crate::{
-    cli::{ChainCommand, Cli, Command, Offline, OnTarget, PlaceArgs, TargetKind},
-    local::Local,
-    problem::Usage,
+    cli::{ChainCommand, Cli, Command, Offline, OnTarget},
+    selection::Selected,
     targets::Target,
 };
 
@@ -91,83 +86,60 @@ fn print_answer(answer: &clap::Error) -> ExitCode {
 }
 
 fn dispatch(Cli { place, command }: Cli) -> Result<ExitCode> {
+    let select = |is_dry_run: bool| {
+        shutdown::listen_as_first_process()?;
+        anyhow::Ok(Selected::new(place, is_dry_run)?)
+    };
     match command {
-        Command::Process(process) => process.run(),
-        Command::Offline(command) => {
-            prepare(&place, false)?;
-            offline(&place, command)
-        }
+        Command::Process(process) => return process.run(),
+        Command::Offline(command) => return offline(&select(false)?, command),
         Command::Chain(command) => {
-            prepare(&place, false)?;
+            let selected = select(false)?;
             match command {
                 ChainCommand::List(args) => commands::chain::list(args.json),
                 ChainCommand::Show { name } => commands::chain::show(&name)?,
                 ChainCommand::Check(args) => {
-                    runtime()?
-                        .block_on(async { commands::chain::check(&*connect(&place).await?, &args).await })?;
+                    runtime()?.block_on(async {
+                        commands::chain::check(&*selected.connect().await?, &args).await
+                    })?;
                 }
             }
-            Ok(ExitCode::SUCCESS)
         }
         Command::OnTarget(OnTarget::Explore(args)) if args.dry_run.is_some() => {
-            prepare(&place, true)?;
-            commands::search::dry_run(&args).map(|()| ExitCode::SUCCESS)
+            commands::search::dry_run(select(true)?.rules(), &args)?;
         }
         Command::OnTarget(command) => {
             report_folder::withdraw(&command)?;
             if let OnTarget::Run(args) = &command
                 && args.dry_run
             {
-                prepare(&place, true)?;
-                // A dry run must work without a cluster, so it does not look for a running testnet there.
-                let local = Local::default();
-                let target = matches!(place.on, TargetKind::Machine).then_some(&local as &dyn Target);
-                return runtime()?.block_on(commands::dry_run::run(target, args)).map(|()| ExitCode::SUCCESS);
+                let selected = select(true)?;
+                runtime()?.block_on(commands::dry_run::run(
+                    selected.rules(),
+                    selected.unconnected(),
+                    args,
+                ))?;
+            } else {
+                let selected = select(false)?;
+                return runtime()?.block_on(async { on_target(&*selected.connect().await?, command).await });
             }
-            prepare(&place, false)?;
-            runtime()?.block_on(async { on_target(&*connect(&place).await?, command).await })
         }
     }
+    Ok(ExitCode::SUCCESS)
 }
 
-/// Sets up the process for a user's command.
-fn prepare(place: &PlaceArgs, is_dry_run: bool) -> Result<()> {
-    shutdown::listen_as_first_process()?;
-    images::choice::configure(place)?;
-    if place.on == TargetKind::Kubernetes {
-        documents::use_applied_chains(AppliedChains::new(place.namespace.clone(), chains::of, is_dry_run));
-    }
-    Ok(())
-}
-
-fn offline(place: &PlaceArgs, command: Offline) -> Result<ExitCode> {
+fn offline(selected: &Selected, command: Offline) -> Result<ExitCode> {
     match command {
         Offline::Init(args) if args.contract => init_contract::run(&args.dir, args.force)?,
         Offline::Init(args) => commands::init::run(&args)?,
         Offline::Examples(args) => commands::examples::run(&args)?,
         Offline::Images(args) => commands::images::run(&args)?,
-        Offline::Validate(args) => commands::validate::run(&args, place.on)?,
+        Offline::Validate(args) => commands::validate::run(selected.rules(), &args)?,
         Offline::Compare(args) => return commands::compare::run(&args).map(of_verdict),
         Offline::Schema => println!("{:#}", netsplit_spec::crd::json_schema()),
         Offline::Completions(args) => commands::completions::run(&args),
     }
     Ok(ExitCode::SUCCESS)
-}
-
-async fn connect(place: &PlaceArgs) -> Result<Box<dyn Target>> {
-    Ok(match (place.on, &place.namespace) {
-        (TargetKind::Machine, Some(_)) => {
-            return Err(Usage("--namespace is for --on kubernetes".to_owned()).into());
-        }
-        (TargetKind::Machine, None) => {
-            // Check the lease here, because the supervisor could report a malformed value only in its log.
-            netsplit_supervisor::lease::here()?;
-            Box::new(Local::default())
-        }
-        (TargetKind::Kubernetes, namespace) => {
-            Box::new(Kubernetes::connect(namespace.clone(), chains::of).await?)
-        }
-    })
 }
 
 async fn on_target(target: &dyn Target, command: OnTarget) -> Result<ExitCode> {

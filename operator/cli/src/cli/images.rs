@@ -58,3 +58,8 @@ pub enum ImagesCommand {
         names: Vec<String>,
     },
 }
+
+impl ImageMode {
+    /// The environment variable that has the default.
+    pub const VARIABLE: &str = "NETSPLIT_IMAGES";
+}

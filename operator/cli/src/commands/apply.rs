@@ -5,14 +5,9 @@ use anyhow::{Context as _, Result};
 use netsplit_engine::changes::{self, Difference};
 use netsplit_spec::{Experiment, Testnet};
 
-use super::{
-    rebuilt,
-    request::{Described, Named, Request},
-};
+use super::request::{Described, Named, Request};
 use crate::{
     checks,
-    cli::TargetKind,
-    images::{self, choice},
     problem::Usage,
     shutdown::Interrupt,
     targets::{Found, Target},
@@ -139,21 +134,22 @@ async fn make_ready(
 ) -> Result<Found> {
     let current = found.handle.current_spec().await?;
     definition.map_or(Ok(()), |definition| definition.ensure_matches(&current, &target.command()))?;
-    if target.kind() == TargetKind::Machine {
-        choice::ensure_same(&current)?;
-    }
+    let rules = target.rules();
+    rules.ensure_same_choice(&current)?;
     let given = definition.filter(|definition| definition.is_given).map(|definition| &definition.described);
     let testnet = given.map_or_else(|| current.clone(), |given| given.testnet.clone().inheriting(&current));
-    if !request.overrides.is_empty() {
+    if !request.reader.set.is_empty() {
         // Validate here: the supervisor receives the experiment with the overrides applied, so its errors
         // could not name a line of the file.
         request.validate(&testnet)?;
     }
     let experiment = &request.asked.experiment;
     if checks::are_needed(experiment) {
-        checks::ensure(experiment, &testnet, target.kind())?;
+        checks::ensure(&*rules, experiment, &testnet)?;
     }
-    interrupt.unless_signalled(ensure_same_software(target, &found, &testnet, experiment)).await??;
+    interrupt
+        .unless_signalled(found.handle.ensure_same_software(&found.state, &testnet, experiment))
+        .await??;
     match given {
         // The handle may have a copy of the earlier spec.
         Some(given) if with_file(&found, &given.file, &given.testnet).await? => {
@@ -161,46 +157,6 @@ async fn make_ready(
         }
         _ => Ok(found),
     }
-}
-
-/// Fails if a program, a script or an image is no longer the one that the nodes run.
-pub async fn ensure_same_software(
-    target: &dyn Target,
-    found: &Found,
-    testnet: &Testnet,
-    experiment: &Experiment,
-) -> Result<()> {
-    rebuilt::ensure_programs_unchanged(experiment, testnet, &found.state.nodes)?;
-    if target.kind() == TargetKind::Machine && !testnet.in_images {
-        rebuilt::ensure_same_lookup(found.name(), testnet)?;
-    }
-    images::ensure_unchanged(&found.state, testnet, experiment).await
-}
-
-/// Fails if a testnet on this machine runs the host's programs although this command would use its images, or the
-/// other way round.
-pub async fn ensure_same_images(target: &dyn Target, found: &Found) -> Result<()> {
-    if target.kind() == TargetKind::Machine {
-        choice::ensure_same(&found.handle.current_spec().await?)?;
-    }
-    Ok(())
-}
-
-/// Fails if a launch would replace a failed testnet on Kubernetes, which may be another user's and have data. On
-/// this machine, a run takes another name instead.
-pub async fn ensure_no_namesake(target: &dyn Target, name: &str) -> Result<()> {
-    if target.kind() == TargetKind::Kubernetes
-        && target.get(name).await?.is_some_and(|found| !found.is_alive())
-    {
-        return Err(Usage(format!(
-            "testnet `{name}` exists {}, and has failed: `{} down -t {name}` deletes it with its data. To leave it \
-             alone, give your testnet another name",
-            target.place(),
-            target.command()
-        ))
-        .into());
-    }
-    Ok(())
 }
 
 /// Returns the spec of the running testnet if [`for_run`] would use it unchanged. Changes nothing.

@@ -17,8 +17,7 @@ use super::{
 };
 use crate::{
     cli::CrashPointsArgs,
-    documents,
-    images::choice,
+    documents::{self, Reader},
     output, overrides,
     problem::Usage,
     shutdown::{Interrupt, Signal},
@@ -32,11 +31,11 @@ const LONGEST: Duration = Duration::from_hours(1);
 pub async fn run(target: &dyn Target, args: &CrashPointsArgs) -> Result<ExitCode> {
     ensure!(args.lasts.0 <= LONGEST, Usage("--for is too long: the maximum is 1h".to_owned()));
     let file = documents::name(&args.path);
-    let set = args.set.overrides();
-    let testnet = documents::testnet(documents::read(&args.path, &set)?, &file, args.name.as_deref())?;
-    overrides::ensure_used(&set, &overrides::origins(&testnet))?;
-    let experiment = survey(&testnet, args.lasts.0)?;
-    let testnet = choice::for_new(testnet.started_for(&experiment), target.kind())?;
+    let reader = Reader { rules: target.rules(), set: args.set.overrides() };
+    let testnet = documents::testnet(documents::read(&args.path, &reader)?, &file, args.name.as_deref())?;
+    overrides::ensure_used(&reader.set, &overrides::origins(&testnet))?;
+    let experiment = survey(&Reader { set: Overrides::default(), ..reader }, &testnet, args.lasts.0)?;
+    let testnet = testnet.started_for(&experiment);
     output::survive_closed_output();
     let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
     let options = Options {
@@ -64,7 +63,7 @@ pub async fn run(target: &dyn Target, args: &CrashPointsArgs) -> Result<ExitCode
 }
 
 /// Returns an experiment that takes the nodes through every phase. Only those that may lose their data join.
-fn survey(testnet: &Testnet, running: Duration) -> Result<Experiment> {
+fn survey(reader: &Reader, testnet: &Testnet, running: Duration) -> Result<Experiment> {
     let groups = |is_wanted: fn(Role) -> bool| -> Vec<&str> {
         let wanted = testnet.nodes.iter().filter(|group| group.count > 0 && is_wanted(group.role));
         wanted.map(|group| group.name.as_str()).collect()
@@ -80,8 +79,7 @@ fn survey(testnet: &Testnet, running: Duration) -> Result<Experiment> {
         let spec =
             json!({ "testnet": testnet.name, "listCrashPoints": true, "faults": faults, "expect": expect });
         let document = json!({ "apiVersion": API_VERSION, "kind": "Experiment", "metadata": { "name": "crash-points" }, "spec": spec });
-        let parsed =
-            documents::parse_at(&document.to_string(), "crash-points.json".as_ref(), &Overrides::default())?;
+        let parsed = documents::parse_at(&document.to_string(), "crash-points.json".as_ref(), reader)?;
         let experiment = documents::experiment(parsed, "crash-points", None)?;
         netsplit_spec::validate(&experiment, &testnet.started_for(&experiment))
             .map_err(|problems| Usage(problems.to_string()))?;

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::{
     cli::{ImagesArgs, ImagesCommand},
-    images::{
+    local::images::{
         needed,
         progress::{self, Display},
     },

@@ -20,7 +20,6 @@ pub mod list;
 pub mod load;
 pub mod logs;
 pub mod page;
-mod rebuilt;
 mod request;
 pub mod restart;
 pub mod run;

@@ -1,14 +1,19 @@
 //! Finds the experiments that a command line selects, and the definitions of their testnets.
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    rc::Rc,
+};
 
 use anyhow::{Context as _, Result};
-use netsplit_spec::{API_VERSION, Document, Experiment, Overrides, Testnet};
+use netsplit_cli_base::rules::Rules;
+use netsplit_spec::{API_VERSION, Document, Experiment, Testnet};
 use serde_json::json;
 
 use crate::{
     cli::{ExperimentArgs, RunArgs},
-    documents, folders, overrides,
+    documents::{self, Reader},
+    folders, overrides,
     problem::Usage,
     targets::RequestedExperiment,
 };
@@ -18,7 +23,7 @@ pub struct Request {
     pub asked: RequestedExperiment,
     /// The path of the experiment's file.
     pub path: PathBuf,
-    pub overrides: Overrides,
+    pub reader: Reader,
     /// The file that was passed with `-f`.
     testnet_file: Option<PathBuf>,
     /// The experiment's testnet, if the experiment's own file defines it.
@@ -68,18 +73,19 @@ pub struct Named {
 struct File<'a> {
     path: &'a Path,
     text: String,
-    overrides: Overrides,
+    reader: Reader,
     documents: Vec<Document>,
 }
 
 /// Reads the files of the command line.
-pub fn select(args: &RunArgs) -> Result<Selection> {
+pub fn select(rules: Rc<dyn Rules>, args: &RunArgs) -> Result<Selection> {
+    let reader = Reader { rules, set: args.set.overrides() };
     let mut files = Files::default();
     if let [path] = args.paths.as_slice()
         && args.repeat.is_none()
         && !documents::is_folder(path)
     {
-        let file = File::read(path, &args.set.overrides())?;
+        let file = File::read(path, &reader)?;
         if args.name.is_some() || file.experiments().count() < 2 {
             let one =
                 documents::experiment(file.documents.clone(), &documents::name(path), args.name.as_deref())?;
@@ -91,7 +97,7 @@ pub fn select(args: &RunArgs) -> Result<Selection> {
     let expanded = folders::expand(&args.paths);
     files.problems.extend(expanded.problems.into_iter().map(|Usage(text)| text));
     for path in &expanded.files {
-        if let Err(error) = File::read(path, &args.set.overrides()).and_then(|file| files.add(&file, args)) {
+        if let Err(error) = File::read(path, &reader).and_then(|file| files.add(&file, args)) {
             files.problems.push(format!("{error:#}"));
         }
     }
@@ -100,8 +106,8 @@ pub fn select(args: &RunArgs) -> Result<Selection> {
 }
 
 /// Reads the one experiment of a command that runs it many times.
-pub fn one(args: &ExperimentArgs, overrides: &Overrides) -> Result<Request> {
-    let file = File::read(&args.path, overrides)?;
+pub fn one(args: &ExperimentArgs, reader: &Reader) -> Result<Request> {
+    let file = File::read(&args.path, reader)?;
     let experiment =
         documents::experiment(file.documents.clone(), &documents::name(&args.path), args.name.as_deref())?;
     file.request(experiment, args.file.as_deref())
@@ -145,10 +151,10 @@ impl Files {
 }
 
 impl<'a> File<'a> {
-    fn read(path: &'a Path, overrides: &Overrides) -> Result<Self> {
+    fn read(path: &'a Path, reader: &Reader) -> Result<Self> {
         let text = documents::text(path)?;
-        let documents = documents::parse_at(&text, path, overrides)?;
-        Ok(Self { path, text, overrides: overrides.clone(), documents })
+        let documents = documents::parse_at(&text, path, reader)?;
+        Ok(Self { path, text, reader: reader.clone(), documents })
     }
 
     fn experiments(&self) -> impl Iterator<Item = &Experiment> {
@@ -166,17 +172,16 @@ impl<'a> File<'a> {
     }
 
     fn request(&self, experiment: Experiment, testnet_file: Option<&Path>) -> Result<Request> {
-        let overrides = self.overrides.clone();
         // The supervisor parses this text and does not know about overrides, so they must already be applied.
         // It cannot restore masked secrets either.
-        let is_complete = overrides.is_empty() && !netsplit_spec::secrets::may_have_masks(&self.text);
+        let is_complete = self.reader.set.is_empty() && !netsplit_spec::secrets::may_have_masks(&self.text);
         let document = if is_complete { self.text.clone() } else { document_of(&experiment)? };
         Ok(Request {
             own: self.testnets().find(|testnet| testnet.name == experiment.testnet).cloned(),
             asked: RequestedExperiment { experiment, document, file: documents::name(self.path) },
             path: self.path.to_owned(),
             testnet_file: testnet_file.map(Path::to_owned),
-            overrides,
+            reader: self.reader.clone(),
         })
     }
 }
@@ -200,8 +205,7 @@ impl Request {
             return Ok(self.own.clone().map(|testnet| Described { file: self.asked.file.clone(), testnet }));
         };
         let file = documents::name(path);
-        let testnet =
-            documents::testnet(documents::read(path, &self.overrides)?, &file, Some(self.testnet()))?;
+        let testnet = documents::testnet(documents::read(path, &self.reader)?, &file, Some(self.testnet()))?;
         Ok(Some(Described { file, testnet }))
     }
 
@@ -211,9 +215,8 @@ impl Request {
         let name = self.testnet();
         if let Some(Described { file, testnet }) = self.given()? {
             let is_own = self.testnet_file.is_none();
-            let unused = is_own
-                .then(|| documents::conflicting_sibling(&self.path, &testnet, &self.overrides))
-                .flatten();
+            let unused =
+                is_own.then(|| documents::conflicting_sibling(&self.path, &testnet, &self.reader)).flatten();
             let note = unused.map(|other| {
                 format!(
                     "note: {file} has its own testnet `{name}`; `-f {}` selects the other one",
@@ -239,7 +242,7 @@ impl Request {
         let name = self.testnet();
         let named: Vec<&Named> = named.iter().filter(|one| one.testnet.name == name).collect();
         let first_named = || named.first().map(|one| (one.path.clone(), one.testnet.clone()));
-        let beside = documents::beside(&self.path, name, &self.overrides)?;
+        let beside = documents::beside(&self.path, name, &self.reader)?;
         // Different directories of a suite may each define their own testnet with the same name.
         let is_settled = beside.as_ref().is_some_and(|(_, it)| named.iter().any(|one| one.testnet == *it));
         let may_be_meant = |one: &&&Named| !is_settled && (one.is_shared || beside.is_none());
@@ -271,11 +274,11 @@ impl Request {
     /// that a running testnet is used unchanged.
     pub fn ensure_overrides_used(&self, testnet: Option<&Testnet>) -> Result<(), Usage> {
         if testnet.is_none() {
-            overrides::ensure_none_for(&self.overrides, self.testnet())?;
+            overrides::ensure_none_for(&self.reader.set, self.testnet())?;
         }
         let mut origins = testnet.map_or_default(overrides::origins);
         origins.push(&self.asked.experiment.origin);
-        overrides::ensure_used(&self.overrides, &origins)
+        overrides::ensure_used(&self.reader.set, &origins)
     }
 
     /// Validates the experiment against this testnet. The error lists each problem with its line.

@@ -30,13 +30,12 @@ use super::{
     suite,
 };
 use crate::{
-    checks,
+    admission::{Candidate, Purpose},
     cli::RunArgs,
-    images::{self, Need, choice},
     kept_reports, output,
     problem::{self, Usage},
     shutdown::{Interrupt, Interrupted, Signal},
-    targets::{Found, Handle, Launched, RequestedExperiment, Target, Updates},
+    targets::{Found, Handle, Launched, Need, RequestedExperiment, Target, Updates},
     units,
 };
 
@@ -47,7 +46,7 @@ const END_DEADLINE: Duration = Duration::from_secs(4);
 const LOOK_DEADLINE: Duration = Duration::from_secs(2);
 
 pub async fn run(target: &dyn Target, args: &RunArgs) -> Result<ExitCode> {
-    match request::select(args)? {
+    match request::select(target.rules(), args)? {
         Selection::One(request) => Ok(run_single(target, args, &request).await?.outcome.verdict.exit_code()),
         Selection::Suite(files) => suite::run(target, args, files).await,
     }
@@ -66,7 +65,7 @@ async fn run_single(target: &dyn Target, args: &RunArgs, request: &Request) -> R
     let run = Run::new(target, &request.asked, options, &interrupt);
     match apply::for_run(target, request, &interrupt).await {
         Ok(Some(found)) => run.on_running(&found).await,
-        Ok(None) => run.on_new(&choice::for_new(request.find_testnet()?, target.kind())?).await,
+        Ok(None) => run.on_new(&request.find_testnet()?).await,
         Err(error) if error.is::<Interrupted>() => {
             run.prepare(&[])?;
             run.conclude(Ended::before_launch(error), &[]).await
@@ -187,7 +186,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Starts the testnet, runs the experiment, writes the report, and takes the testnet down.
+    /// Admits and starts the testnet, runs the experiment, writes the report, and takes the testnet down.
     pub async fn on_new(self, testnet: &Testnet) -> Result<Finished> {
         let (target, keep, mut launched) = (self.target, self.options.keep, None);
         let finished = self.on_new_keeping(testnet, &mut launched).await;
@@ -210,16 +209,19 @@ impl<'a> Run<'a> {
         testnet: &Testnet,
         kept: &mut Option<Launched>,
     ) -> Result<Finished> {
-        // Report errors in the file before anything starts.
-        netsplit_spec::validate(&self.asked.experiment, testnet)
-            .map_err(|problems| Usage(problems.to_string()))?;
-        checks::ensure(&self.asked.experiment, testnet, self.target.kind())?;
+        // Errors in the files leave the report's directory alone, and an unusable directory waits for no pull.
+        let candidate = Candidate::new(self.target, testnet.clone(), Purpose::run(&self.asked.experiment))?;
+        let testnet = &candidate.testnet().clone();
         let nodes = netsplit_spec::node_names(testnet);
         self.prepare(&nodes)?;
         self.use_testnet(testnet.clone());
-        let plural = if nodes.len() == 1 { "" } else { "s" };
-        self.print_progress(&format!("starting {} ({} node{plural})", testnet.name, nodes.len()));
-        let launched = match self.launch(testnet).await {
+        let launch = async {
+            let admitted = self.interrupt.unless_signalled(Box::pin(candidate.admit())).await??;
+            let plural = if nodes.len() == 1 { "" } else { "s" };
+            self.print_progress(&format!("starting {} ({} node{plural})", testnet.name, nodes.len()));
+            admitted.launch(!self.options.keep, self.interrupt).await
+        };
+        let launched = match launch.await {
             Ok(launched) => kept.insert(launched),
             // Do not read any logs, because a testnet with that name may belong to another user.
             Err(error) => return self.conclude(Ended::before_launch(error), &[]).await,
@@ -252,16 +254,8 @@ impl<'a> Run<'a> {
     }
 
     fn use_testnet(&mut self, testnet: Testnet) {
-        self.warnings.extend(choice::warn(&testnet, self.target.kind()));
+        self.warnings.extend(self.target.rules().warn(&testnet));
         self.testnet = Some(testnet);
-    }
-
-    /// Starts the testnet, unless an image of the experiment's upgrades cannot be used.
-    async fn launch(&self, testnet: &Testnet) -> Result<Launched> {
-        self.interrupt.unless_signalled(apply::ensure_no_namesake(self.target, &testnet.name)).await??;
-        let upgrades = images::prepare(testnet, Need::Upgrades(&self.asked.experiment), None);
-        self.interrupt.unless_signalled(upgrades).await??;
-        self.target.launch(testnet, !self.options.keep, self.interrupt).await
     }
 
     fn print_progress(&self, line: &str) {
@@ -296,8 +290,8 @@ impl<'a> Run<'a> {
     async fn follow(&mut self, handle: &dyn Handle, begins_with_testnet: bool) -> Result<Ended> {
         self.is_up = true;
         let ready = async {
-            if let Some(testnet) = self.testnet.as_ref().filter(|testnet| testnet.in_images) {
-                images::pin(&self.name, testnet, Need::Upgrades(&self.asked.experiment)).await?;
+            if let Some(testnet) = &self.testnet {
+                handle.fetch_images(testnet, Need::Upgrades(&self.asked.experiment)).await?;
             }
             anyhow::Ok(page::for_run(handle).await)
         };
@@ -473,7 +467,7 @@ pub(super) fn command_to_repeat(
     experiment: &Experiment,
     testnet: Option<&Testnet>,
 ) -> String {
-    let is_on_host = testnet.is_some_and(|testnet| choice::overrides_images(experiment, testnet));
+    let is_on_host = testnet.is_some_and(|testnet| target.rules().overrides_images(experiment, testnet));
     if is_on_host { format!("{} --images never", target.command()) } else { target.command() }
 }
 

@@ -9,10 +9,9 @@ use netsplit_spec::{Role, Testnet};
 use super::status;
 use crate::{
     cli::{ScaleArgs, StatusArgs},
-    images::{self, Need},
     output::spinner,
     problem::Usage,
-    targets::{self, Found, Target},
+    targets::{self, Found, Need, Target},
 };
 
 const POLL: Duration = Duration::from_millis(100);
@@ -29,7 +28,7 @@ pub async fn run(target: &dyn Target, args: &ScaleArgs) -> Result<()> {
     let netsplit = target.command();
     let wanted = with_counts(current.clone(), &args.counts, &netsplit)?;
     ensure_idle(&found, &netsplit)?;
-    images::pin(name, &wanted, Need::Testnet).await?;
+    found.handle.fetch_images(&wanted, Need::Testnet).await?;
 
     let (plan, spinner) = (plan_testnet(&wanted), spinner());
     let height = found.state.nodes.iter().map(|node| node.final_height).max().unwrap_or(0);

@@ -11,9 +11,9 @@ use super::{
     run::{self, Options, Output, Run},
 };
 use crate::{
-    checks,
-    cli::{SweepArgs, TargetKind},
-    images::{self, Need, choice},
+    admission::{Purpose, admit},
+    cli::SweepArgs,
+    documents::Reader,
     output,
     problem::Usage,
     shutdown::{Interrupt, Signal},
@@ -21,11 +21,9 @@ use crate::{
 };
 
 pub async fn run(target: &dyn Target, args: &SweepArgs) -> Result<ExitCode> {
-    let lowest = Variant::at(args, args.vary.low, target.kind())?;
-    for Variant { request, testnet } in [&lowest, &Variant::at(args, args.vary.high, target.kind())?] {
-        checks::ensure(&request.asked.experiment, testnet, target.kind())?;
-        target.check(testnet).await?;
-        images::prepare(testnet, Need::Upgrades(&request.asked.experiment), None).await?;
+    let lowest = Variant::at(target, args, args.vary.low)?;
+    for Variant { request, testnet } in [&lowest, &Variant::at(target, args, args.vary.high)?] {
+        admit(target, testnet.clone(), Purpose::run(&request.asked.experiment)).await?;
     }
     args.report.as_deref().map_or(Ok(()), report::prepare)?;
     if !args.common.fresh_setup {
@@ -66,12 +64,13 @@ struct Variant {
 }
 
 impl Variant {
-    fn at(args: &SweepArgs, value: u64, place: TargetKind) -> Result<Self> {
+    fn at(target: &dyn Target, args: &SweepArgs, value: u64) -> Result<Self> {
         let assignment = format!("{}={}", args.vary.path, args.vary.text(value));
         let read = || {
             let varied = assignment.parse::<Override>().map_err(|error| Usage(error.to_string()))?;
-            let request = request::one(&args.experiment, &args.common.set.and(varied.varied()))?;
-            let testnet = choice::for_new(request.locate(&[])?.testnet, place)?;
+            let reader = Reader { rules: target.rules(), set: args.common.set.and(varied.varied()) };
+            let request = request::one(&args.experiment, &reader)?;
+            let testnet = request.locate(&[])?.testnet;
             request.ensure_overrides_used(Some(&testnet))?;
             request.validate(&testnet)?;
             anyhow::Ok(Self { request, testnet })
@@ -94,7 +93,7 @@ impl SweepRunner<'_> {
         while let Some(value) = self.sweep.next() {
             // Write the report before every run, because a CI system may kill the command at any time.
             args.report.as_deref().map(|dir| self.view().write(dir)).transpose()?;
-            let Variant { request, testnet } = Variant::at(args, value, self.target.kind())?;
+            let Variant { request, testnet } = Variant::at(self.target, args, value)?;
             let folder = args.report.as_deref().map(|dir| report::folder_of(dir, self.runs.len() + 1));
             let options = Options {
                 report: folder.as_deref(),

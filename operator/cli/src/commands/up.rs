@@ -10,8 +10,10 @@ use netsplit_spec::{Feature, Testnet};
 
 use super::{apply, page, screen, start, start_timeout::StartTimeout, status};
 use crate::{
+    admission::{Purpose, admit},
     cli::UpArgs,
-    documents, output, overrides,
+    documents::{self, Reader},
+    output, overrides,
     problem::Usage,
     shutdown::{Interrupt, Interrupted, Signal},
     targets::{Found, Launched, Target, runs_already},
@@ -22,11 +24,12 @@ const REPORT_EVERY: Duration = Duration::from_secs(10);
 
 pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
     let file = documents::name(args.file());
-    let set = args.set.overrides();
-    let testnet = documents::testnet(documents::read(args.file(), &set)?, &file, args.testnet.as_deref())?;
-    overrides::ensure_used(&set, &overrides::origins(&testnet))?;
+    let reader = Reader { rules: target.rules(), set: args.set.overrides() };
+    let testnet = documents::testnet(documents::read(args.file(), &reader)?, &file, args.testnet.as_deref())?;
+    overrides::ensure_used(&reader.set, &overrides::origins(&testnet))?;
     target.check_observe(args.observe)?;
-    if let Some(found) = target.get(&testnet.name).await?.filter(Found::is_alive) {
+    let running = target.get(&testnet.name).await?.filter(Found::is_alive);
+    if let Some(found) = &running {
         let name = &testnet.name;
         if found.belongs_to_run {
             bail!(
@@ -42,13 +45,21 @@ pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
                 );
                 return Err(Usage(why).into());
             }
-            apply::ensure_same_images(target, &found).await?;
-            return change(target, &found, &file, &testnet).await;
+            reader.rules.ensure_same_choice(&found.handle.current_spec().await?)?;
+            return change(target, found, &file, &testnet).await;
         }
-        target.take_down(name, false).await?;
     }
     let launch = async |interrupt: &Interrupt| {
-        target.up(&testnet, !args.detach, args.fresh, args.observe, interrupt).await
+        let ready = async {
+            let purpose = Purpose::Up { fresh: args.fresh, observe: args.observe };
+            let admitted = admit(target, testnet.clone(), purpose).await?;
+            // The data is deleted only for a testnet that can start.
+            if running.is_some() {
+                target.take_down(&testnet.name, false).await?;
+            }
+            anyhow::Ok(admitted)
+        };
+        interrupt.unless_signalled(ready).await??.launch(!args.detach, interrupt).await
     };
     bring_up(target, launch, start::start_timeout(target, &testnet, args.timeout), args.detach).await
 }

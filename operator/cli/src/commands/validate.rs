@@ -3,20 +3,20 @@
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
+    rc::Rc,
 };
 
 use anyhow::Result;
-use netsplit_cli_kubernetes::kubernetes_error;
-use netsplit_spec::{Document, Experiment, Origin, Overrides, Problem, Testnet};
+use netsplit_cli_base::rules::Rules;
+use netsplit_spec::{Document, Experiment, Origin, Problem, Testnet};
 use serde::Serialize;
 use serde_json::json;
 
 use crate::{
-    cli::{TargetKind, ValidateArgs},
-    documents::{self, of_file},
-    folders,
-    images::choice,
-    overrides,
+    checks,
+    cli::ValidateArgs,
+    documents::{self, Reader, of_file},
+    folders, overrides,
     problem::Usage,
 };
 
@@ -29,20 +29,20 @@ struct Checked {
     problems: Vec<Problem>,
 }
 
-pub fn run(args: &ValidateArgs, place: TargetKind) -> Result<()> {
-    let set = args.set.overrides();
+pub fn run(rules: Rc<dyn Rules>, args: &ValidateArgs) -> Result<()> {
+    let reader = Reader { rules, set: args.set.overrides() };
     let folders::Expanded { files, problems } = folders::expand(&args.files);
     if !problems.is_empty() {
         let problems: Vec<String> = problems.into_iter().map(|Usage(text)| text).collect();
         return Err(Usage(problems.join("\n")).into());
     }
-    let read: Vec<_> = files.iter().map(|path| read(path, &set)).collect();
+    let read: Vec<_> = files.iter().map(|path| read(path, &reader)).collect();
     let given: Vec<&Document> = read.iter().flatten().flatten().collect();
     let checked: Vec<Checked> =
-        files.iter().zip(&read).map(|(path, read)| check(path, read, &given, place, &set)).collect();
+        files.iter().zip(&read).map(|(path, read)| check(path, read, &given, &reader)).collect();
     let wrong = checked.iter().filter(|file| !file.problems.is_empty()).count();
-    if wrong == 0 && !set.is_empty() {
-        overrides::ensure_used(&set, &origins(&files, &read, &set).iter().collect::<Vec<_>>())?;
+    if wrong == 0 && !reader.set.is_empty() {
+        overrides::ensure_used(&reader.set, &origins(&files, &read, &reader).iter().collect::<Vec<_>>())?;
     }
     if args.json {
         println!("{:#}", json!({ "valid": wrong == 0, "files": checked }));
@@ -66,7 +66,7 @@ pub fn run(args: &ValidateArgs, place: TargetKind) -> Result<()> {
 type Read = Result<Vec<Document>, Vec<Problem>>;
 
 /// Returns the origin of each document, including those loaded from sibling files.
-fn origins(files: &[PathBuf], read: &[Read], set: &Overrides) -> Vec<Origin> {
+fn origins(files: &[PathBuf], read: &[Read], reader: &Reader) -> Vec<Origin> {
     let of_testnet = |testnet: &Testnet| overrides::origins(testnet).into_iter().cloned().collect::<Vec<_>>();
     let mut origins = Vec::new();
     for (path, own) in files.iter().zip(read) {
@@ -76,7 +76,7 @@ fn origins(files: &[PathBuf], read: &[Read], set: &Overrides) -> Vec<Origin> {
                 Document::Chain(chain) => origins.push(chain.origin.clone()),
                 Document::Experiment(experiment) => {
                     origins.push(experiment.origin.clone());
-                    if let Ok(Some((_, testnet))) = documents::beside(path, &experiment.testnet, set) {
+                    if let Ok(Some((_, testnet))) = documents::beside(path, &experiment.testnet, reader) {
                         origins.extend(of_testnet(&testnet));
                     }
                 }
@@ -86,12 +86,13 @@ fn origins(files: &[PathBuf], read: &[Read], set: &Overrides) -> Vec<Origin> {
     origins
 }
 
-fn read(path: &Path, set: &Overrides) -> Read {
+fn read(path: &Path, reader: &Reader) -> Read {
     let text = documents::text(path).map_err(|error| vec![of_file(path, format!("{error:#}"))])?;
-    documents::check_at(&text, path, set)
+    documents::check_at(&text, path, reader)
 }
 
-fn check(path: &Path, read: &Read, given: &[&Document], place: TargetKind, set: &Overrides) -> Checked {
+fn check(path: &Path, read: &Read, given: &[&Document], reader: &Reader) -> Checked {
+    let rules = &*reader.rules;
     let mut checked = Checked { file: documents::name(path), documents: Vec::new(), problems: Vec::new() };
     let own = match read {
         Ok(own) => own,
@@ -101,19 +102,16 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: TargetKind, set: 
         match document {
             Document::Testnet(testnet) => {
                 let name = format!("Testnet/{}", testnet.name);
-                let is_for_a_cluster = matches!(place, TargetKind::Kubernetes);
-                let refusal = chain_error(testnet).or_else(|| {
-                    is_for_a_cluster.then(|| kubernetes_error(testnet, crate::chains::of)).flatten()
-                });
+                let refusal = chain_error(testnet).or_else(|| rules.refusal(testnet));
                 // Images cannot be read from a chain that has errors.
                 let placement =
-                    if refusal.is_none() { placement_problems(path, testnet, place) } else { Vec::new() };
+                    if refusal.is_none() { placement_problems(rules, path, testnet) } else { Vec::new() };
                 // The problem names its document, and so do some of the errors.
                 let refusal = refusal.map(|why| why.trim_start_matches(&format!("{name}: ")).to_owned());
                 checked
                     .problems
                     .extend(refusal.map(|why| Problem { document: name.clone(), ..of_file(path, why) }));
-                checked.problems.extend(crate::checks::load_script_problem(testnet, place));
+                checked.problems.extend(checks::load_script_problem(rules, testnet));
                 checked.problems.extend(placement);
                 checked.documents.push(name);
             }
@@ -139,8 +137,8 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: TargetKind, set: 
                     _ => None,
                 });
                 checked.problems.extend(match own_testnet {
-                    Some(testnet) => experiment_problems(experiment, testnet, place),
-                    None => against_its_testnet(path, experiment, given.iter().copied(), place, set),
+                    Some(testnet) => experiment_problems(rules, experiment, testnet),
+                    None => against_its_testnet(path, experiment, given.iter().copied(), reader),
                 });
             }
         }
@@ -153,22 +151,22 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: TargetKind, set: 
 
 /// Returns why `--images`, its images or an `overlay` rule a testnet out. Its other programs are checked with its
 /// experiments.
-fn placement_problems(path: &Path, testnet: &Testnet, place: TargetKind) -> Vec<Problem> {
+fn placement_problems(rules: &dyn Rules, path: &Path, testnet: &Testnet) -> Vec<Problem> {
     let has_overlay = testnet.nodes.iter().any(|group| !group.software.overlay.is_empty());
-    match choice::for_new(testnet.clone(), place) {
+    match rules.resolve(testnet.clone(), None) {
         Err(Usage(why)) => vec![of_file(path, why)],
         Ok(testnet) if !testnet.in_images && !has_overlay => Vec::new(),
         Ok(testnet) => {
-            let unfit = netsplit_spec::fits(crate::checks::runs_in(&testnet, place), &testnet, None).err();
+            let unfit = netsplit_spec::fits(rules.runtime(&testnet), &testnet, None).err();
             unfit.iter().flat_map(netsplit_spec::Problems::iter).cloned().collect()
         }
     }
 }
 
-fn experiment_problems(experiment: &Experiment, testnet: &Testnet, place: TargetKind) -> Vec<Problem> {
+fn experiment_problems(rules: &dyn Rules, experiment: &Experiment, testnet: &Testnet) -> Vec<Problem> {
     // A refusal is reported with the testnet.
-    let decided = choice::for_new(testnet.clone(), place);
-    crate::checks::problems(experiment, decided.as_ref().unwrap_or(testnet), place)
+    let decided = rules.resolve(testnet.clone(), None);
+    checks::problems(rules, experiment, decided.as_ref().unwrap_or(testnet))
 }
 
 /// Returns the first error in a template or an expression of the testnet's chain.
@@ -182,18 +180,17 @@ fn against_its_testnet<'a>(
     path: &Path,
     experiment: &Experiment,
     mut known: impl Iterator<Item = &'a Document>,
-    place: TargetKind,
-    set: &Overrides,
+    reader: &Reader,
 ) -> Vec<Problem> {
     let name = &experiment.testnet;
     let problems =
         |testnet: &Testnet| match netsplit_spec::validate(experiment, &testnet.started_for(experiment)) {
-            Ok(_) => experiment_problems(experiment, testnet, place),
+            Ok(_) => experiment_problems(&*reader.rules, experiment, testnet),
             Err(problems) => problems.iter().cloned().collect(),
         };
     let is_it =
         |document: &&Document| matches!(document, Document::Testnet(testnet) if testnet.name == *name);
-    let why = match documents::beside(path, name, set) {
+    let why = match documents::beside(path, name, reader) {
         Ok(Some((_, testnet))) => return problems(&testnet),
         Ok(None) => match known.find(is_it) {
             Some(Document::Testnet(testnet)) => return problems(testnet),

@@ -9,7 +9,9 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
+use async_trait::async_trait;
 use netsplit_backend_local::Demand;
+use netsplit_cli_base::rules::Rules as _;
 use netsplit_control::options::Observe;
 use netsplit_engine::{
     changes::{self, Takes},
@@ -25,16 +27,17 @@ use netsplit_supervisor::{CeremonyCache, images::Pins};
 use tokio::process::{Child, Command};
 
 use super::{
-    Started, Supervised, client,
+    Local, Started, Supervised, client,
     directory::{self, Contents},
-    down, updates,
+    down,
+    images::needed,
+    preflight, updates,
 };
 use crate::{
-    cli::TargetKind,
-    images::{self, Need, choice, needed},
-    preflight,
+    admission::{Launcher, Purpose, Resolved},
     problem::Usage,
-    targets::{Launched, runs_already},
+    shutdown::Interrupt,
+    targets::{Launched, Need, runs_already},
 };
 
 /// How long to wait for the supervisor's socket, which normally appears within milliseconds.
@@ -47,101 +50,125 @@ const LEFT_DEADLINE: Duration = Duration::from_secs(30);
 pub const RUN: &str = "run";
 const UP: &str = "up";
 
-/// Prepares a testnet for one run, under another name if its own is in use. If `own` is set, the testnet
-/// stops when the stream of its states is dropped.
-pub async fn for_run(testnet: &Testnet, own: bool) -> Result<Start> {
-    let since = Instant::now();
-    check(testnet).await?;
-    check_new(testnet)?;
-    let pins = images::prepare(testnet, Need::Testnet, None).await?;
-    let lock = lock::lock_directory(&paths::make_root()?).await?;
-    let (dir, why) = directory::for_run(&testnet.name)?;
-    if let Some(why) = why {
-        eprintln!("{why}: this run starts its own testnet `{}`", dir.name);
-    }
-    down::remove(&dir)?;
-    Ok(Start {
-        dir,
-        testnet: testnet.clone(),
-        since,
-        lock,
-        resumes: false,
-        owner: own.then_some(RUN),
-        observe: Observe::default(),
-        pins,
-    })
+/// A testnet that can start on this machine. Its checks take no lock, because that would block the commands of all
+/// testnets while an image is pulled.
+pub struct Prepared {
+    local: Local,
+    resolved: Resolved,
+    /// The options of `netsplit up`, or `None` for a run.
+    up: Option<Up>,
+    pins: Option<Pins>,
 }
 
-/// Prepares a testnet for `netsplit up`. A stopped testnet resumes with its data, unless `fresh` is set.
-pub async fn up(wanted: &Testnet, own: bool, fresh: bool, observe: Observe) -> Result<Start> {
-    let since = Instant::now();
-    loop {
-        let expected = stopped_spec(&wanted.name).filter(|_| !fresh);
-        let testnet = match &expected {
-            Some(kept) => resumed(wanted, kept)?,
-            None => choice::for_new(wanted.clone(), TargetKind::Machine)?,
-        };
-        check(&testnet).await?;
-        let dir = TestnetDir::of(&testnet.name)?;
-        let pins = match expected {
-            Some(_) => images::prepare_resume(&dir, &testnet).await?,
-            None => images::prepare(&testnet, Need::Testnet, None).await?,
-        };
-        let (lock, contents) = unused_directory(&dir).await?;
-        observe.check_ports(node_names(&testnet).len())?;
-        let kept = (contents == Contents::Kept && !fresh).then(|| kept_spec(&dir)).transpose()?;
-        if kept != expected {
-            // Another command has changed the directory before this one got the lock.
-            continue;
-        }
-        if let Some(kept) = &kept {
-            ensure_same_chain(&dir, kept, wanted)?;
-            check_edit(kept, wanted)?;
+#[derive(Clone, Copy)]
+struct Up {
+    fresh: bool,
+    observe: Observe,
+}
+
+#[async_trait(?Send)]
+impl Launcher for Prepared {
+    async fn launch(self: Box<Self>, own: bool, interrupt: &Interrupt) -> Result<Launched> {
+        interrupt.unless_signalled(Box::pin(self.reserve(own))).await??.begin().await
+    }
+}
+
+impl Prepared {
+    pub async fn new(local: &Local, resolved: Resolved, purpose: Purpose<'_>) -> Result<Self> {
+        let testnet = &resolved.testnet;
+        check(local, testnet).await?;
+        let pins = if resolved.kept.is_some() {
+            local.images.prepare_resume(&TestnetDir::of(&testnet.name)?, testnet).await?
         } else {
-            check_new(&testnet)?;
-            down::remove(&dir)?;
+            check_new(testnet)?;
+            local.images.prepare(testnet, Need::Testnet, None).await?
+        };
+        for experiment in purpose.experiments() {
+            local.images.prepare(testnet, Need::Upgrades(experiment), None).await?;
         }
-        let owner = own.then_some(UP);
-        return Ok(Start { dir, testnet, since, lock, resumes: kept.is_some(), owner, observe, pins });
+        let up = match purpose {
+            Purpose::Run(_) => None,
+            Purpose::Up { fresh, observe } => Some(Up { fresh, observe }),
+        };
+        Ok(Self { local: local.clone(), resolved, up, pins })
     }
-}
 
-/// Returns the spec with which an existing testnet resumes for a file.
-pub fn resumed(wanted: &Testnet, existing: &Testnet) -> Result<Testnet, Usage> {
-    let testnet = wanted.clone().inheriting(existing);
-    Ok(Testnet { in_images: choice::for_existing(&testnet, existing)?, ..testnet })
-}
+    /// Takes a directory for the testnet. If `own` is set, the testnet stops when the stream of its states is dropped.
+    pub async fn reserve(self, own: bool) -> Result<Start> {
+        match self.up {
+            None => self.for_run(own).await,
+            Some(up) => self.for_up(own, up).await,
+        }
+    }
 
-/// Returns the spec from which a testnet would resume. It takes no lock, because that would block the commands of
-/// all testnets while an image is pulled. Errors are reported later, under the lock.
-fn stopped_spec(name: &str) -> Option<Testnet> {
-    kept_spec(&TestnetDir::of(name).ok().filter(directory::has_kept_data)?).ok()
+    /// Uses another name if the testnet's own is in use.
+    async fn for_run(self, own: bool) -> Result<Start> {
+        let lock = lock::lock_directory(&paths::make_root()?).await?;
+        let (dir, why) = directory::for_run(&self.resolved.testnet.name)?;
+        if let Some(why) = why {
+            eprintln!("{why}: this run starts its own testnet `{}`", dir.name);
+        }
+        down::remove(&dir)?;
+        Ok(self.start(dir, lock, own.then_some(RUN), Observe::default()))
+    }
+
+    async fn for_up(mut self, own: bool, Up { fresh, observe }: Up) -> Result<Start> {
+        let dir = TestnetDir::of(&self.resolved.testnet.name)?;
+        loop {
+            let (lock, contents) = unused_directory(&self.local, &dir).await?;
+            observe.check_ports(node_names(&self.resolved.testnet).len())?;
+            let kept = (contents == Contents::Kept && !fresh).then(|| kept_spec(&dir)).transpose()?;
+            if kept != self.resolved.kept {
+                // Another command has changed the directory before this one got the lock.
+                drop(lock);
+                let resolved = Resolved::new(&*self.local.rules, self.resolved.document, kept)?;
+                self = Self::new(&self.local, resolved, Purpose::Up { fresh, observe }).await?;
+                continue;
+            }
+            if let Some(kept) = &kept {
+                ensure_same_chain(&dir, kept, &self.resolved.document)?;
+                check_edit(kept, &self.resolved.document)?;
+            } else {
+                down::remove(&dir)?;
+            }
+            return Ok(self.start(dir, lock, own.then_some(UP), observe));
+        }
+    }
+
+    fn start(
+        self,
+        dir: TestnetDir,
+        lock: DirectoryLock,
+        owner: Option<&'static str>,
+        observe: Observe,
+    ) -> Start {
+        let Self { local, resolved: Resolved { testnet, kept, .. }, pins, .. } = self;
+        Start { local, dir, testnet, lock, resumes: kept.is_some(), owner, observe, pins }
+    }
 }
 
 /// Prepares a stopped testnet to resume as it was.
-pub async fn resume(name: &str) -> Result<Start> {
-    let since = Instant::now();
+pub async fn resume(local: &Local, name: &str) -> Result<Start> {
     let dir = TestnetDir::of(name)?;
     loop {
-        let (lock, kept) = lock_stopped(&dir).await?;
-        // Other commands must not wait while an image is pulled.
+        let (lock, kept) = lock_stopped(local, &dir).await?;
         drop(lock);
-        let testnet = Testnet { in_images: choice::for_unchanged(&kept)?, ..kept.clone() };
-        check(&testnet).await?;
-        let pins = images::prepare_resume(&dir, &testnet).await?;
-        let (lock, latest) = lock_stopped(&dir).await?;
-        if latest == kept {
-            let observe = Observe::read(&dir)?;
-            netsplit_supervisor::check_prometheus(observe)?;
-            observe.check_ports(node_names(&testnet).len())?;
-            return Ok(Start { dir, testnet, since, lock, resumes: true, owner: None, observe, pins });
+        let observe = Observe::read(&dir)?;
+        netsplit_supervisor::check_prometheus(observe)?;
+        let testnet = local.rules.resolve_unchanged(kept.clone())?;
+        let resolved = Resolved { document: kept.clone(), kept: Some(kept), testnet };
+        let prepared = Prepared::new(local, resolved, Purpose::Up { fresh: false, observe }).await?;
+        let (lock, latest) = lock_stopped(local, &dir).await?;
+        if Some(latest) == prepared.resolved.kept && Observe::read(&dir)? == observe {
+            observe.check_ports(node_names(&prepared.resolved.testnet).len())?;
+            return Ok(prepared.start(dir, lock, None, observe));
         }
     }
 }
 
 /// Locks the directory of a stopped testnet, and reads its spec.
-async fn lock_stopped(dir: &TestnetDir) -> Result<(DirectoryLock, Testnet)> {
-    let (lock, contents) = unused_directory(dir).await?;
+async fn lock_stopped(local: &Local, dir: &TestnetDir) -> Result<(DirectoryLock, Testnet)> {
+    let (lock, contents) = unused_directory(local, dir).await?;
     if contents != Contents::Kept {
         let why = format!("there is no stopped testnet `{}`: `netsplit up` creates a testnet", dir.name);
         return Err(Usage(why).into());
@@ -150,7 +177,7 @@ async fn lock_stopped(dir: &TestnetDir) -> Result<(DirectoryLock, Testnet)> {
 }
 
 /// Waits until nothing runs in a directory; returns its lock and its contents.
-async fn unused_directory(dir: &TestnetDir) -> Result<(DirectoryLock, Contents)> {
+async fn unused_directory(local: &Local, dir: &TestnetDir) -> Result<(DirectoryLock, Contents)> {
     let deadline = Instant::now() + LEFT_DEADLINE;
     loop {
         let lock = lock::lock_directory(&paths::make_root()?).await?;
@@ -161,7 +188,7 @@ async fn unused_directory(dir: &TestnetDir) -> Result<(DirectoryLock, Contents)>
             contents => return Ok((lock, contents)),
         }
         drop(lock);
-        if super::found(dir.clone()).await.is_some_and(|found| found.is_alive()) {
+        if local.found(dir.clone()).await.is_some_and(|found| found.is_alive()) {
             bail!(runs_already("netsplit", &dir.name));
         }
         if Instant::now() >= deadline {
@@ -211,9 +238,9 @@ fn ensure_same_chain(dir: &TestnetDir, kept: &Testnet, wanted: &Testnet) -> Resu
 /// A testnet that is ready to start. No other command uses its directory, and none of its processes is
 /// running yet.
 pub struct Start {
+    local: Local,
     dir: TestnetDir,
     testnet: Testnet,
-    since: Instant,
     /// The lock on the state directory, which is kept until the supervisor has acquired its own lock.
     lock: DirectoryLock,
     /// Whether the nodes resume with existing data.
@@ -226,17 +253,11 @@ pub struct Start {
 }
 
 impl Start {
-    /// Prints a warning if the testnet names images that it will not use.
-    #[must_use]
-    pub fn with_warning(self) -> Self {
-        choice::warn(&self.testnet, TargetKind::Machine);
-        self
-    }
-
     /// Starts the supervisor. Do not cancel this future, because that could leave a supervisor without an
     /// owner.
-    pub async fn begin(self, cache: Option<&CeremonyCache>) -> Result<Launched> {
-        let dir = self.dir;
+    pub async fn begin(self) -> Result<Launched> {
+        let (dir, since) = (self.dir, Instant::now());
+        self.local.rules.warn(&self.testnet);
         std::fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
@@ -260,7 +281,7 @@ impl Start {
                 _ => {}
             }
         }
-        let mut supervisor = spawn(&dir, cache)?;
+        let mut supervisor = spawn(&dir, self.local.ceremonies.get())?;
         let mut client = connect(&dir, &mut supervisor).await?;
         drop(self.lock);
         // Dropping this stream stops a testnet that the command owns.
@@ -269,13 +290,13 @@ impl Start {
         let name = dir.name.clone();
         let pid = supervisor.id().context("the testnet's supervisor has ended")?;
         let started = Some(Started { pid, _ephemeral_mark: ephemeral_mark });
-        let handle = Box::new(Supervised { dir, client, started });
-        Ok(Launched { name, handle, states, since: self.since, resumes: self.resumes })
+        let handle = Box::new(Supervised { local: self.local, dir, client, started });
+        Ok(Launched { name, handle, states, since, resumes: self.resumes })
     }
 }
 
 /// Runs all checks that are possible before anything is started or removed.
-pub async fn check(testnet: &Testnet) -> Result<()> {
+pub async fn check(local: &Local, testnet: &Testnet) -> Result<()> {
     let demand = Demand {
         nodes: node_names(testnet).len(),
         family: testnet.ip_family.map_or_default(family),
@@ -283,15 +304,16 @@ pub async fn check(testnet: &Testnet) -> Result<()> {
         listeners: testnet.interpose.is_on(),
     };
     // The kernel's features are tested in another process, which has to start before this thread blocks.
-    let (of_kernel, of_testnet) =
-        futures::future::join(netsplit_backend_local::preflight(demand), async { preflight::check(testnet) })
-            .await;
+    let (of_kernel, of_testnet) = futures::future::join(netsplit_backend_local::preflight(demand), async {
+        preflight::check(&local.rules, testnet)
+    })
+    .await;
     of_testnet?;
     Ok(of_kernel?)
 }
 
 /// Runs the additional checks for a testnet that does not resume from stored data.
-pub fn check_new(testnet: &Testnet) -> Result<(), Usage> {
+fn check_new(testnet: &Testnet) -> Result<(), Usage> {
     crate::chains::validate(testnet)
         .map_err(|mistake| Usage(format!("testnet `{}` cannot start: {mistake}", testnet.name)))
 }

@@ -5,14 +5,21 @@ mod client;
 mod directory;
 mod down;
 mod exec;
+pub mod images;
 mod launch;
 mod logs;
 mod page;
+mod preflight;
+mod rebuilt;
+mod rules;
 
 use std::{
+    cell::OnceCell,
     fs::File,
+    path::PathBuf,
     process::ExitCode,
-    sync::{LazyLock, OnceLock},
+    rc::Rc,
+    sync::LazyLock,
     time::{Duration, Instant},
 };
 
@@ -21,6 +28,7 @@ use async_trait::async_trait;
 use futures::{StreamExt as _, TryStreamExt as _};
 use netsplit_backend_local::LocalConfig;
 use netsplit_chain_api::Connector;
+use netsplit_cli_base::rules::Rules;
 use netsplit_control::{options::Observe, progress::RunEvent};
 use netsplit_engine::changes::{self, Difference, Takes};
 use netsplit_host::{
@@ -29,20 +37,21 @@ use netsplit_host::{
 };
 use netsplit_proto::control::{
     AddFaultRequest, ChangeRequest, EndExperimentRequest, Fault, GetLinksRequest, GetTestnetRequest,
-    HealRequest, LoadProgress, Node, RestartRequest, RunExperimentRequest, RunLoadRequest, TestnetState,
+    HealRequest, LoadProgress, Node, RestartRequest, RunExperimentRequest, RunLoadRequest, Testnet as State,
+    TestnetState,
 };
-use netsplit_spec::Testnet;
+use netsplit_spec::{Experiment, Testnet};
 use netsplit_supervisor::CeremonyCache;
 use tonic::{Response, Streaming};
 
-use self::client::Client;
-pub use self::directory::has_kept_data;
+pub use self::rules::MachineRules;
+use self::{client::Client, directory::has_kept_data, images::Images, launch::Prepared};
 use crate::targets::{
-    DoctorEntry, Found, Handle, Launched, Links, LogEntry, Logged, Page, RequestedExperiment, Target,
+    DoctorEntry, Found, Handle, Launched, Links, LogEntry, Logged, Need, Page, RequestedExperiment, Target,
     Updates, stays_down,
 };
 use crate::{
-    images::{self, Need},
+    admission::{Launcher, Purpose, Resolved},
     problem::{self, Usage},
     shutdown::Interrupt,
     tail,
@@ -52,16 +61,32 @@ use crate::{
 const OTHERS_START: Duration = Duration::from_mins(1);
 const POLL: Duration = Duration::from_millis(100);
 
-/// The testnets of this user on this machine.
-#[derive(Debug, Default)]
+/// The testnets of this user on this machine. Clones share what the command has decided and found.
+#[derive(Clone)]
 pub struct Local {
-    ceremonies: OnceLock<CeremonyCache>,
+    rules: Rc<MachineRules>,
+    images: Rc<Images>,
+    ceremonies: Rc<OnceCell<CeremonyCache>>,
+}
+
+impl Local {
+    pub fn new(rules: MachineRules) -> Self {
+        Self { rules: Rc::new(rules), images: Rc::default(), ceremonies: Rc::default() }
+    }
+
+    async fn found(&self, dir: TestnetDir) -> Option<Found> {
+        let (client, state) = client::running(&dir).await?;
+        let owner = std::fs::read_to_string(dir.ephemeral_file()).unwrap_or_default();
+        let belongs_to_run = owner.trim() == launch::RUN;
+        let handle = Box::new(Supervised { local: self.clone(), dir, client, started: None });
+        Some(Found { state, belongs_to_run, handle })
+    }
 }
 
 #[async_trait(?Send)]
 impl Target for Local {
-    fn kind(&self) -> crate::cli::TargetKind {
-        crate::cli::TargetKind::Machine
+    fn rules(&self) -> Rc<dyn Rules> {
+        self.rules.clone()
     }
 
     fn place(&self) -> String {
@@ -87,13 +112,13 @@ impl Target for Local {
     async fn get(&self, name: &str) -> Result<Option<Found>> {
         // Another release's run may have this name. That must not refuse a new run, which then takes another name.
         let checked = |found: Found| if found.belongs_to_run { Ok(found) } else { found.controllable() };
-        found(TestnetDir::of(name)?).await.map(checked).transpose()
+        self.found(TestnetDir::of(name)?).await.map(checked).transpose()
     }
 
     async fn all(&self) -> Result<Vec<Found>> {
         let mut all = Vec::new();
         for dir in paths::all()? {
-            all.extend(found(dir).await);
+            all.extend(self.found(dir).await);
         }
         Ok(all)
     }
@@ -112,10 +137,13 @@ impl Target for Local {
         Ok(stopped)
     }
 
-    async fn check(&self, testnet: &Testnet) -> Result<()> {
-        launch::check(testnet).await?;
-        launch::check_new(testnet)?;
-        images::prepare(testnet, Need::Testnet, None).await.map(drop)
+    fn kept_spec(&self, name: &str) -> Option<Testnet> {
+        // The launch reads it again under the directory's lock, and reports any error.
+        launch::kept_spec(&TestnetDir::of(name).ok().filter(has_kept_data)?).ok()
+    }
+
+    async fn prepare(&self, resolved: Resolved, purpose: Purpose<'_>) -> Result<Box<dyn Launcher>> {
+        Ok(Box::new(Prepared::new(self, resolved, purpose).await?))
     }
 
     fn reuse_ceremonies(&self) -> Result<()> {
@@ -124,24 +152,12 @@ impl Target for Local {
         Ok(())
     }
 
-    async fn launch(&self, testnet: &Testnet, own: bool, interrupt: &Interrupt) -> Result<Launched> {
-        interrupt.unless_signalled(launch::for_run(testnet, own)).await??.begin(self.ceremonies.get()).await
+    fn frees_names_at_once(&self) -> bool {
+        true
     }
 
-    async fn up(
-        &self,
-        testnet: &Testnet,
-        own: bool,
-        fresh: bool,
-        observe: Observe,
-        interrupt: &Interrupt,
-    ) -> Result<Launched> {
-        interrupt
-            .unless_signalled(launch::up(testnet, own, fresh, observe))
-            .await??
-            .with_warning()
-            .begin(None)
-            .await
+    fn node_folder(&self, testnet: &str, node: &str) -> Result<Option<PathBuf>> {
+        Ok(Some(TestnetDir::of(testnet)?.nodes().join(node)))
     }
 
     fn check_observe(&self, observe: Observe) -> Result<()> {
@@ -149,7 +165,7 @@ impl Target for Local {
     }
 
     async fn resume(&self, name: &str, interrupt: &Interrupt) -> Result<Launched> {
-        interrupt.unless_signalled(launch::resume(name)).await??.with_warning().begin(None).await
+        interrupt.unless_signalled(launch::resume(self, name)).await??.begin().await
     }
 
     async fn give_up(&self, launched: &Launched, _is_interrupted: bool) -> Result<Option<String>> {
@@ -186,16 +202,9 @@ impl Target for Local {
 /// The random ID by which the supervisor knows this command's run. A testnet has one such run at a time.
 static RUN: LazyLock<String> = LazyLock::new(|| format!("{:016x}", rand::random::<u64>()));
 
-async fn found(dir: TestnetDir) -> Option<Found> {
-    let (client, state) = client::running(&dir).await?;
-    let owner = std::fs::read_to_string(dir.ephemeral_file()).unwrap_or_default();
-    let belongs_to_run = owner.trim() == launch::RUN;
-    Some(Found { state, belongs_to_run, handle: Box::new(Supervised { dir, client, started: None }) })
-}
-
 /// A testnet whose supervisor answers.
-#[derive(Debug)]
 struct Supervised {
+    local: Local,
     dir: TestnetDir,
     client: Client,
     /// The details of the launch, if this command started the testnet.
@@ -238,16 +247,15 @@ impl Supervised {
             "experiment `{}` runs on testnet `{name}`: change it afterwards",
             state.experiment
         );
-        // An image that cannot be used must not cost the user a running testnet.
-        let resumed = launch::resumed(wanted, &self.current_spec().await?)?;
-        netsplit_spec::fits(netsplit_spec::Runtime::local(&resumed), &resumed, None)
-            .map_err(|problems| Usage(problems.to_string()))?;
-        images::prepare_resume(&self.dir, &resumed).await?;
+        // A program or an image that cannot be used must not cost the user a running testnet.
+        let resolved = Resolved::new(&*self.local.rules, wanted.clone(), Some(self.current_spec().await?))?;
+        let purpose = Purpose::Up { fresh: false, observe: self.observed()? };
+        let prepared = Prepared::new(&self.local, resolved, purpose).await?;
         eprintln!("restarting testnet `{name}` with its data");
         down::take_down(&self.dir, true).await?;
-        launch::up(wanted, false, false, self.observed()?).await?.with_warning().begin(None).await?;
+        prepared.reserve(false).await?.begin().await?;
         let (client, _) = client::running(&self.dir).await.with_context(|| launch::log_tail(&self.dir))?;
-        let mut restarted = Self { dir: self.dir.clone(), client, started: None };
+        let mut restarted = Self { local: self.local.clone(), dir: self.dir.clone(), client, started: None };
         restarted.wait_for_start(true).await?;
         let state = answered(restarted.client.get_testnet(GetTestnetRequest {}).await)?;
         anyhow::ensure!(
@@ -302,6 +310,24 @@ impl Handle for Supervised {
         client::loopback(node.api.clone())
     }
 
+    async fn ensure_same_software(
+        &self,
+        state: &State,
+        testnet: &Testnet,
+        experiment: &Experiment,
+    ) -> Result<()> {
+        rebuilt::ensure_programs_unchanged(experiment, testnet, &state.nodes)?;
+        if testnet.in_images {
+            self.local.images.ensure_unchanged(state, testnet, experiment).await
+        } else {
+            rebuilt::ensure_same_lookup(&self.dir.name, testnet)
+        }
+    }
+
+    async fn fetch_images(&self, testnet: &Testnet, need: Need<'_>) -> Result<()> {
+        self.local.images.pin(&self.dir, testnet, need).await
+    }
+
     async fn change(&self, file: &str, wanted: &Testnet, differences: &[Difference]) -> Result<()> {
         let name = &self.dir.name;
         launch::check_edit(&self.current_spec().await?, wanted)?;
@@ -336,7 +362,7 @@ impl Handle for Supervised {
     }
 
     async fn scale(&self, wanted: &Testnet) -> Result<()> {
-        launch::check(wanted).await?;
+        launch::check(&self.local, wanted).await?;
         launch::check_edit(&self.current_spec().await?, wanted)?;
         let testnet = serde_json::to_string(wanted).context("cannot write the testnet as JSON")?;
         answered(self.client.clone().scale(ChangeRequest { testnet }).await).map(drop)

@@ -26,11 +26,11 @@ use tokio::{sync::watch, time::timeout};
 
 use super::{listeners, metrics, network, transactions};
 use crate::{
+    admission::{Purpose, admit},
     chains,
     cli::ChainCheckArgs,
-    commands::{apply, start, start_timeout::StartTimeout},
-    documents,
-    images::choice,
+    commands::{start, start_timeout::StartTimeout},
+    documents::{self, Reader},
     problem::{ChainFailed, Usage},
     shutdown::{Interrupt, Signal},
     targets::{Launched, Target},
@@ -79,7 +79,7 @@ struct Call {
 }
 
 pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
-    let mut testnet = testnet_of(&args.file)?;
+    let mut testnet = testnet_of(target, &args.file)?;
     let declaration = testnet.declaration.clone().ok_or_else(|| {
         Usage(format!("testnet `{}` runs the built-in chain: there is no Chain to check", testnet.name))
     })?;
@@ -87,8 +87,9 @@ pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
     testnet.load = None;
     // These calls may need the load, or remove the blocks that the check reads.
     testnet.background.clear();
-    let testnet = choice::for_new(testnet, target.kind())?;
-    choice::warn(&testnet, target.kind());
+    let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
+    let admitted = interrupt.unless_signalled(Box::pin(admit(target, testnet, Purpose::Run(&[])))).await??;
+    let testnet = admitted.testnet().clone();
     let plan = plan_testnet(&testnet);
     let steps: Arc<Mutex<Vec<Step>>> = Arc::default();
     let noted = Arc::clone(&steps);
@@ -98,9 +99,7 @@ pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
     let chain = Declared::new(&plan, Some(trace)).map_err(|mistake| Usage(mistake.to_string()))?;
     let start_timeout = start::start_timeout(target, &testnet, args.timeout);
 
-    let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
-    interrupt.unless_signalled(apply::ensure_no_namesake(target, &testnet.name)).await??;
-    let mut launched = target.launch(&testnet, true, &interrupt).await?;
+    let mut launched = admitted.launch(true, &interrupt).await?;
     let mut trial = Trial { target, plan, chain, declaration, start_timeout, found: Findings::default() };
     let tried = interrupt.unless_signalled(trial.run(&mut launched)).await;
     interrupt.mark_shutting_down();
@@ -131,11 +130,12 @@ pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
 }
 
 /// Returns the testnet that the file defines, or a small default testnet for its Chain.
-fn testnet_of(file: &Path) -> Result<Testnet> {
+fn testnet_of(target: &dyn Target, file: &Path) -> Result<Testnet> {
     if let Some(chain) = super::bundled_for(file)? {
         return chains::trial(&chain.declaration());
     }
-    let read = documents::read(file, &netsplit_spec::Overrides::default())?;
+    let read =
+        documents::read(file, &Reader { rules: target.rules(), set: netsplit_spec::Overrides::default() })?;
     let name = documents::name(file);
     if read.iter().any(|document| matches!(document, Document::Testnet(_))) {
         return documents::testnet(read, &name, None);

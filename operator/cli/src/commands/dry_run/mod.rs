@@ -4,9 +4,13 @@ mod json;
 mod names;
 mod text;
 
-use std::io::{BufWriter, Write as _};
+use std::{
+    io::{BufWriter, Write as _},
+    rc::Rc,
+};
 
 use anyhow::{Context as _, Result};
+use netsplit_cli_base::rules::Rules;
 use netsplit_plan::{Base, Stretch, preview};
 use netsplit_spec::{Testnet, ValidExperiment};
 
@@ -16,7 +20,7 @@ use super::{
     request::{self, Request, Selection},
     suite::plan::{Job, Plan},
 };
-use crate::{cli::RunArgs, images::choice, output, targets::Target};
+use crate::{cli::RunArgs, output, targets::Target};
 
 /// The planned course of a run.
 struct Preview<'a> {
@@ -27,17 +31,16 @@ struct Preview<'a> {
 }
 
 /// Prints the dry run. Without a target, running testnets are ignored and the testnet comes from files only.
-pub async fn run(target: Option<&dyn Target>, args: &RunArgs) -> Result<()> {
-    match request::select(args)? {
+pub async fn run(rules: Rc<dyn Rules>, target: Option<&dyn Target>, args: &RunArgs) -> Result<()> {
+    match request::select(Rc::clone(&rules), args)? {
         Selection::One(request) => {
             let running = match target {
                 Some(target) => apply::for_dry_run(target, &request).await?,
                 None => None,
             };
-            let testnet = match (running, target) {
-                (Some(running), _) => running,
-                (None, Some(target)) => choice::for_new(request.find_testnet()?, target.kind())?,
-                (None, None) => request.find_testnet()?,
+            let testnet = match running {
+                Some(running) => running,
+                None => rules.resolve(request.find_testnet()?, None)?,
             };
             show(&request, &testnet, args.json)
         }

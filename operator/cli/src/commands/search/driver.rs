@@ -19,7 +19,7 @@ use netsplit_spec::{Experiment, Testnet, format_duration};
 
 use super::{kept::Kept, measured::measured, setup};
 use crate::{
-    cli::{SearchArgs, TargetKind},
+    cli::SearchArgs,
     commands::{
         request,
         run::{self, Finished, Options, Output, Run},
@@ -126,7 +126,7 @@ impl Driver<'_> {
             output: Output::Quiet,
         };
         let finished = async {
-            let new = || renamed(job.case.testnet(&self.testnet), &suffix(self.target.kind(), slot));
+            let new = || renamed(job.case.testnet(&self.testnet), &suffix(self.target, slot));
             let testnet = kept.as_ref().map_or_else(new, |kept| kept.testnet.clone());
             let experiment = Experiment { testnet: testnet.name.clone(), ..job.case.experiment.clone() };
             let asked = request::generated(experiment, &self.file)?;
@@ -213,7 +213,12 @@ impl Driver<'_> {
     fn write_bug_reports(&self, search: &Search, earlier: &[Finding]) -> Result<()> {
         for finding in &search.findings {
             if !earlier.contains(finding) || !self.folder.has_bug_report(finding.number) {
-                let setup = setup::describe(&finding.case, &self.testnet, self.args.timeout.map(|it| it.0))?;
+                let setup = setup::describe(
+                    &*self.target.rules(),
+                    &finding.case,
+                    &self.testnet,
+                    self.args.timeout.map(|it| it.0),
+                )?;
                 self.folder.write_bug_report(finding, &setup)?;
             }
         }
@@ -289,15 +294,12 @@ impl Driver<'_> {
 
 /// Returns a random suffix for a testnet's name, because other runs and the user's own testnet may be running at
 /// the same time.
-fn suffix(place: TargetKind, slot: usize) -> String {
+fn suffix(target: &dyn Target, slot: usize) -> String {
     static OF_COMMAND: LazyLock<u32> = LazyLock::new(rand::random);
     // The name determines the folders and addresses, so the runs of a slot need the same name to have equal
-    // ceremonies. A cluster may still be deleting the objects of the previous run.
-    let number: u32 = if matches!(place, TargetKind::Machine) {
-        OF_COMMAND.wrapping_add(slot as u32)
-    } else {
-        rand::random()
-    };
+    // ceremonies.
+    let number: u32 =
+        if target.frees_names_at_once() { OF_COMMAND.wrapping_add(slot as u32) } else { rand::random() };
     format!("-{:05x}", number % (1 << 20))
 }
 

@@ -2,12 +2,10 @@
 
 use anyhow::Result;
 use netsplit_explore::Finding;
-use netsplit_host::paths::TestnetDir;
 use netsplit_report::search::Folder;
 use netsplit_spec::Testnet;
 
 use crate::{
-    cli::TargetKind,
     commands::run,
     targets::{Launched, Target},
 };
@@ -36,11 +34,13 @@ impl Kept {
     /// Takes the testnet down, if there is one.
     pub async fn end(kept: Option<Self>, target: &dyn Target, folder: &Folder) {
         let Some(Self { launched, wanted, .. }) = kept else { return };
-        let Some((number, node)) = wanted.filter(|_| target.kind() == TargetKind::Machine) else {
-            return run::take_down(launched).await;
-        };
-        if let Err(error) = save(target, &launched.name, &node, folder, number).await {
-            eprintln!("error: cannot keep the folder of {node} for finding {number}: {error:#}");
+        let Some((number, node)) = wanted else { return run::take_down(launched).await };
+        match save(target, &launched.name, &node, folder, number).await {
+            Ok(false) => return run::take_down(launched).await,
+            Ok(true) => {}
+            Err(error) => {
+                eprintln!("error: cannot keep the folder of {node} for finding {number}: {error:#}");
+            }
         }
         if let Err(error) = target.take_down(&launched.name, false).await {
             eprintln!("error: cannot take down {}: {error:#}", launched.name);
@@ -48,8 +48,10 @@ impl Kept {
     }
 }
 
-async fn save(target: &dyn Target, testnet: &str, node: &str, folder: &Folder, finding: u32) -> Result<()> {
+/// Stops the testnet and copies a node's folder. Returns `false`, and does neither, if the target has no such folders.
+async fn save(target: &dyn Target, testnet: &str, node: &str, folder: &Folder, finding: u32) -> Result<bool> {
+    let Some(data) = target.node_folder(testnet, node)? else { return Ok(false) };
     // A copy of a running node's folder would not be consistent.
     target.take_down(testnet, true).await?;
-    folder.keep_data(finding, node, &TestnetDir::of(testnet)?.nodes().join(node))
+    folder.keep_data(finding, node, &data).map(|()| true)
 }

@@ -6,7 +6,10 @@ mod measured;
 mod setup;
 mod subject;
 
+use std::rc::Rc;
+
 use anyhow::Result;
+use netsplit_cli_base::rules::Rules;
 use netsplit_explore::{Case, Generator, Kind, Limits, Search, Unproven};
 use netsplit_plan::experiment::ExitCode;
 use netsplit_report::search::{Earlier, Folder, Masks, known};
@@ -16,10 +19,10 @@ use serde_json::json;
 use self::{driver::Driver, subject::Subject};
 use super::request;
 use crate::{
+    admission::{Purpose, admit},
     checks,
     cli::{ExploreArgs, ShrinkArgs},
-    documents,
-    images::{self, Need, choice},
+    documents::{self, Reader},
     problem::Usage,
     targets::Target,
 };
@@ -27,13 +30,14 @@ use crate::{
 pub async fn explore(target: &dyn Target, args: &ExploreArgs) -> Result<ExitCode> {
     anyhow::ensure!(!args.lasts.0.is_zero(), Usage("--for is 0: write a time such as 10m".to_owned()));
     let known = args.known.as_ref().map(|file| known::read(file, &args.report)).transpose()?;
-    let mut subject = Subject::read(args)?.with_choice(target.kind())?.resuming(args)?;
+    let rules = target.rules();
+    let mut subject = Subject::read(Rc::clone(&rules), args, Folder::subject_in(&args.report))?;
     // Check the user's experiments here, because their errors can name a line of the file. Errors in a
     // generated experiment cannot.
     for experiment in subject.experiments.iter().filter(|one| Generator::checks_in(one).next().is_some()) {
-        checks::ensure(experiment, &subject.testnet.started_for(experiment), target.kind())?;
+        checks::ensure(&*rules, experiment, &subject.testnet.started_for(experiment))?;
     }
-    let mut warnings = Vec::from_iter(choice::warn(&subject.testnet, target.kind()));
+    let mut warnings = Vec::from_iter(rules.warn(&subject.testnet));
     let mut warn = |warning: String| {
         eprintln!("warning: {warning}");
         warnings.push(warning);
@@ -45,9 +49,9 @@ pub async fn explore(target: &dyn Target, args: &ExploreArgs) -> Result<ExitCode
         ));
     }
     if subject.settings.varies
-        && let Err(error) = target.check(&subject.generator.varied_example()).await
+        && let Err(error) = ensure_admitted(target, subject.generator.varied_example()).await
     {
-        target.check(&subject.testnet).await?;
+        ensure_admitted(target, subject.testnet.clone()).await?;
         warn(format!("the testnet is not varied, because its Chain refuses that: {error:#}"));
         subject = subject.unvaried()?;
     }
@@ -112,6 +116,10 @@ pub async fn explore(target: &dyn Target, args: &ExploreArgs) -> Result<ExitCode
     driver.run(search).await
 }
 
+async fn ensure_admitted(target: &dyn Target, testnet: Testnet) -> Result<()> {
+    admit(target, testnet, Purpose::Run(&[])).await.map(drop)
+}
+
 /// Checks that the testnet can run here. Returns the default kinds that cannot, each with the reason.
 async fn unavailable_kinds(
     target: &dyn Target,
@@ -120,22 +128,19 @@ async fn unavailable_kinds(
 ) -> Result<Vec<(Kind, String)>> {
     let is_optional = generator.can_do_without_unprovable_kinds();
     let mut unavailable = Vec::new();
-    match target.check(&generator.testnet_for_all_kinds()).await {
+    match ensure_admitted(target, generator.testnet_for_all_kinds()).await {
         Err(error) if is_optional => {
-            target.check(testnet).await?;
+            ensure_admitted(target, testnet.clone()).await?;
             let kinds = generator.kinds().iter().filter(|kind| generator.intercepts(**kind));
             unavailable.extend(kinds.map(|kind| (*kind, format!("{error:#}"))));
         }
         checked => checked?,
     }
-    let upgrades = async {
-        for example in generator.upgrade_examples() {
-            checks::ensure(&example, testnet, target.kind())?;
-            images::prepare(testnet, Need::Upgrades(&example), None).await?;
-        }
-        anyhow::Ok(())
-    };
-    match upgrades.await {
+    let upgrades = Vec::from_iter(generator.upgrade_examples());
+    if upgrades.is_empty() {
+        return Ok(unavailable);
+    }
+    match admit(target, testnet.clone(), Purpose::Run(&upgrades)).await.map(drop) {
         Err(error) if is_optional => unavailable.push((Kind::Upgrade, format!("{error:#}"))),
         checked => checked?,
     }
@@ -143,14 +148,10 @@ async fn unavailable_kinds(
 }
 
 pub async fn shrink(target: &dyn Target, args: &ShrinkArgs) -> Result<ExitCode> {
-    let request = request::one(&args.experiment, &args.common.set.overrides())?;
-    let testnet = request.find_testnet()?;
-    request.validate(&testnet)?;
-    let experiment = request.asked.experiment;
-    let testnet = choice::for_new(testnet, target.kind())?;
-    checks::ensure(&experiment, &testnet, target.kind())?;
-    target.check(&testnet).await?;
-    images::prepare(&testnet, Need::Upgrades(&experiment), None).await?;
+    let reader = Reader { rules: target.rules(), set: args.common.set.overrides() };
+    let request = request::one(&args.experiment, &reader)?;
+    let admitted = admit(target, request.find_testnet()?, Purpose::run(&request.asked.experiment)).await?;
+    let (testnet, experiment) = (admitted.testnet().clone(), request.asked.experiment);
     let masks = Masks::of(&testnet, std::slice::from_ref(&experiment));
     let folder = Folder::open(&args.report, json!({ "testnet": testnet, "experiment": experiment }), masks)?;
     let title = format!("shrink {}", experiment.name);
@@ -172,7 +173,7 @@ pub async fn shrink(target: &dyn Target, args: &ShrinkArgs) -> Result<ExitCode> 
         args: &args.common,
         title,
         file: request.asked.file,
-        warnings: Vec::from_iter(choice::warn(&testnet, target.kind())),
+        warnings: Vec::from_iter(reader.rules.warn(&testnet)),
         testnet,
         generator: None,
         seed: None,
@@ -183,11 +184,12 @@ pub async fn shrink(target: &dyn Target, args: &ShrinkArgs) -> Result<ExitCode> 
 }
 
 /// Prints the first experiments as a file that `netsplit run` accepts as a suite.
-pub fn dry_run(args: &ExploreArgs) -> Result<()> {
+pub fn dry_run(rules: Rc<dyn Rules>, args: &ExploreArgs) -> Result<()> {
     if let Some(file) = &args.known {
         known::read(file, &args.report)?;
     }
-    let (testnet, experiments) = Subject::read(args)?.generator.suite(args.dry_run.unwrap_or(1) as usize);
+    let (testnet, experiments) =
+        Subject::read(rules, args, None)?.generator.suite(args.dry_run.unwrap_or(1) as usize);
     print!("{}", netsplit_report::yaml_of(Some(&testnet), &experiments)?);
     Ok(())
 }

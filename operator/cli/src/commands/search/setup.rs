@@ -4,13 +4,14 @@ use std::{collections::BTreeMap, net::Ipv4Addr, path::Path, time::Duration};
 
 use anyhow::Result;
 use netsplit_chain_api::{CeremonyStep, FilePatch, NodeArtifacts, NodeHost, Program, Start};
+use netsplit_cli_base::rules::Rules;
 use netsplit_explore::Case;
 use netsplit_host::shell::quoted;
 use netsplit_plan::{PlannedNode, TestnetPlan, plan_testnet};
 use netsplit_report::search::Setup;
 use netsplit_spec::{FaultKind, Testnet, format_duration, secrets::Secrets};
 
-use crate::chains;
+use crate::{chains, cli::ImageMode};
 
 /// The maximum number of groups whose commands are shown.
 const MAX_GROUPS: usize = 3;
@@ -19,7 +20,7 @@ const MAX_STEPS: usize = 8;
 /// The maximum number of characters of a command, which may list every peer or contain a whole script.
 const MAX_WIDTH: usize = 1_000;
 
-pub fn describe(case: &Case, own: &Testnet, timeout: Option<Duration>) -> Result<Setup> {
+pub fn describe(rules: &dyn Rules, case: &Case, own: &Testnet, timeout: Option<Duration>) -> Result<Setup> {
     let testnet = case.testnet(own);
     let plan = plan_testnet(&testnet);
     let chain = chains::of(&plan)?;
@@ -43,8 +44,8 @@ pub fn describe(case: &Case, own: &Testnet, timeout: Option<Duration>) -> Result
             variables.insert(name, std::path::absolute(file)?.display().to_string());
         }
     }
-    if crate::images::choice::overrides_images(&case.experiment, &testnet) {
-        variables.insert(crate::images::choice::VARIABLE.to_owned(), "never".to_owned());
+    if rules.overrides_images(&case.experiment, &testnet) {
+        variables.insert(ImageMode::VARIABLE.to_owned(), "never".to_owned());
     }
     Ok(Setup {
         summary: summary(&testnet, &plan),

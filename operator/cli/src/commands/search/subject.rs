@@ -1,15 +1,16 @@
 //! Decides what `explore` searches, from its file and its options.
 
+use std::rc::Rc;
+
 use anyhow::{Context as _, Result};
+use netsplit_cli_base::rules::Rules;
 use netsplit_explore::{Generator, Settings, UpgradePath};
-use netsplit_report::search::Folder;
 use netsplit_spec::{Document, Experiment, Testnet};
 use serde_json::{Value, json};
 
 use crate::{
-    cli::{ExploreArgs, TargetKind},
-    documents,
-    images::choice,
+    cli::ExploreArgs,
+    documents::{self, Reader},
     overrides,
     problem::Usage,
 };
@@ -28,37 +29,28 @@ pub struct Subject {
 }
 
 impl Subject {
-    pub fn read(args: &ExploreArgs) -> Result<Self> {
-        let set = args.common.set.overrides();
-        let all = documents::read(&args.path, &set)?;
+    /// Reads the subject. `earlier` is the [identity](Self::identity) of the search in the report's folder, whose
+    /// decisions still hold: the version of a bundled chain, and that its testnet is not varied.
+    pub fn read(rules: Rc<dyn Rules>, args: &ExploreArgs, earlier: Option<Value>) -> Result<Self> {
+        let reader = Reader { rules, set: args.common.set.overrides() };
+        let all = documents::read(&args.path, &reader)?;
         let testnet = documents::testnet(all.clone(), &documents::name(&args.path), args.name.as_deref())?;
         let own = |document| match document {
             Document::Experiment(experiment) if experiment.testnet == testnet.name => Some(experiment),
             _ => None,
         };
         let experiments: Vec<Experiment> = all.into_iter().filter_map(own).collect();
-        overrides::ensure_used(&set, &overrides::origins(&testnet))?;
-        let settings = settings(args, &testnet, &experiments)?;
-        Self::new(testnet, settings, experiments)
-    }
-
-    /// Decides for the whole search whether it runs in images.
-    pub fn with_choice(self, place: TargetKind) -> Result<Self> {
-        let testnet = choice::for_new(self.testnet, place)?;
-        // The generator has a copy of the testnet, and the upgrade between two groups depends on the decision.
-        Self::new(testnet, self.settings, self.experiments)
-    }
-
-    /// Takes over what an earlier search in the report's folder has decided: the version of a bundled chain, and
-    /// that its testnet is not varied.
-    pub fn resuming(self, args: &ExploreArgs) -> Result<Self> {
-        let Some(stored) = Folder::subject_in(&args.report) else { return Ok(self) };
-        let Self { mut testnet, mut settings, experiments, .. } = self;
-        if let Ok(earlier) = serde_json::from_value::<Testnet>(stored["testnet"].clone()) {
-            let Testnet { in_images, rules, .. } = testnet;
-            testnet = Testnet { in_images, rules, ..testnet.inheriting(&earlier) };
+        overrides::ensure_used(&reader.set, &overrides::origins(&testnet))?;
+        let mut settings = settings(args, &testnet, &experiments)?;
+        // The upgrade between two groups depends on whether they run in images.
+        let mut testnet = reader.rules.resolve(testnet, None)?;
+        if let Some(earlier) = earlier {
+            if let Ok(kept) = serde_json::from_value::<Testnet>(earlier["testnet"].clone()) {
+                let Testnet { in_images, rules, .. } = testnet;
+                testnet = Testnet { in_images, rules, ..testnet.inheriting(&kept) };
+            }
+            settings.varies &= earlier["settings"]["varies"] == true;
         }
-        settings.varies &= stored["settings"]["varies"] == true;
         Self::new(testnet, settings, experiments)
     }
 

@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use netsplit_spec::{Origin, Testnet};
+use netsplit_spec::{Experiment, Origin, Testnet};
 
 use crate::{
+    admission::{Purpose, admit},
     checks,
     cli::RunArgs,
     commands::{
         apply::{self, Definition},
         request::{Files, Located, Named, Request},
     },
-    images::{self, Need, choice},
     overrides,
     problem::Usage,
     targets::{Found, Target},
@@ -93,14 +93,11 @@ impl Plan {
                 }
                 None => None,
             };
-            if let Some((target, found)) = target.zip(running.as_ref()) {
-                problems.note(apply::ensure_same_images(target, found).await);
-            }
             let job = match target.zip(running) {
                 Some((target, found)) => {
                     Job::on_running(request, &files.testnets, target, &found, args).await
                 }
-                None => Job::on_new(request, &files.testnets, target),
+                None => Job::on_new(request, &files.testnets),
             };
             let Some(job) = problems.note(job) else { continue };
             problems.note(job.request.validate(&job.testnet));
@@ -120,56 +117,53 @@ impl Plan {
     /// Adds the problems for which the target would reject a launch, such as a missing program.
     pub async fn check(&mut self, target: &dyn Target, args: &RunArgs) {
         let mut running = BTreeSet::new();
-        // Skip the experiments that are invalid for their testnet, which have already been reported.
-        for job in self.jobs.iter().filter(|job| job.request.validate(&job.testnet).is_ok()) {
-            let experiment = &job.request.asked.experiment;
-            let is_sound =
-                self.problems.note(checks::ensure(experiment, &job.testnet, target.kind())).is_some();
+        let mut new: Vec<(&Testnet, Vec<Experiment>)> = Vec::new();
+        for job in &self.jobs {
+            let (experiment, name) = (&job.request.asked.experiment, &job.testnet.name);
+            // An experiment that is invalid for its testnet has already been reported.
+            let is_sound = job.request.validate(&job.testnet).is_ok()
+                && self.problems.note(checks::ensure(&*target.rules(), experiment, &job.testnet)).is_some();
             match &job.source {
-                TestnetSource::New if is_sound => {
-                    self.problems.note(images::prepare(&job.testnet, Need::Upgrades(experiment), None).await);
-                }
-                // Later experiments are checked in their turn, because an upgrade may change what the nodes run.
-                TestnetSource::Running(definition) if is_sound && running.insert(&job.testnet.name) => {
-                    if let Some(found) = self.problems.note(target.get(&job.testnet.name).await).flatten() {
-                        self.problems.note(
-                            apply::ensure_same_software(target, &found, &job.testnet, experiment).await,
-                        );
-                        if let Some(definition) = definition {
-                            self.problems.note(definition.ensure_not_upgraded(
-                                &found,
-                                experiment,
-                                &target.command(),
-                            ));
-                        }
+                TestnetSource::New => {
+                    if args.keep && (args.repeats() > 1 || new.iter().any(|(other, _)| other.name == *name)) {
+                        self.problems.note(Err::<(), _>(Usage(format!(
+                            "--keep would leave several testnets `{name}`: select one experiment with --name, and \
+                             run it only once"
+                        ))));
+                    }
+                    let sound = is_sound.then(|| experiment.clone());
+                    match new.iter_mut().find(|(other, _)| **other == job.testnet) {
+                        Some((_, experiments)) => experiments.extend(sound),
+                        None => new.push((&job.testnet, Vec::from_iter(sound))),
                     }
                 }
-                _ => {}
+                // Later experiments are checked in their turn, because an upgrade may change what the nodes run.
+                TestnetSource::Running(definition) if is_sound && running.insert(name) => {
+                    let Some(found) = self.problems.note(target.get(name).await).flatten() else { continue };
+                    self.problems.note(
+                        found.handle.ensure_same_software(&found.state, &job.testnet, experiment).await,
+                    );
+                    if let Some(definition) = definition {
+                        self.problems.note(definition.ensure_not_upgraded(
+                            &found,
+                            experiment,
+                            &target.command(),
+                        ));
+                    }
+                }
+                TestnetSource::Running(_) => {}
             }
         }
-        let mut seen: Vec<&Testnet> = Vec::new();
-        for job in self.jobs.iter().filter(|job| matches!(job.source, TestnetSource::New)) {
-            let name = &job.testnet.name;
-            if args.keep && (args.repeats() > 1 || seen.iter().any(|other| other.name == *name)) {
-                self.problems.note(Err::<(), _>(Usage(format!(
-                    "--keep would leave several testnets `{name}`: select one experiment with --name, and \
-                     run it only once"
-                ))));
-            }
-            if !seen.contains(&&job.testnet) {
-                self.problems.note(target.check(&job.testnet).await);
-                seen.push(&job.testnet);
-            }
+        for (testnet, experiments) in new {
+            self.problems.note(admit(target, testnet.clone(), Purpose::Run(&experiments)).await);
         }
     }
 }
 
 impl Job {
-    fn on_new(request: Request, named: &[Named], target: Option<&dyn Target>) -> Result<Self> {
-        let Located { mut testnet, note } = request.locate(named)?;
-        if let Some(target) = target {
-            testnet = choice::for_new(testnet, target.kind())?;
-        }
+    fn on_new(request: Request, named: &[Named]) -> Result<Self> {
+        let Located { testnet, note } = request.locate(named)?;
+        let testnet = request.reader.rules.resolve(testnet, None)?;
         Ok(Self { request, testnet, source: TestnetSource::New, notes: note.into_iter().collect() })
     }
 
@@ -187,10 +181,11 @@ impl Job {
             return Err(Usage(why).into());
         }
         let current = found.handle.current_spec().await?;
+        target.rules().ensure_same_choice(&current)?;
         let definition = Definition::find(&request, named, &current)?;
         let given = definition.as_ref().and_then(Definition::given).cloned();
         if given.is_none() {
-            overrides::ensure_none_for(&request.overrides, name)?;
+            overrides::ensure_none_for(&request.reader.set, name)?;
         }
         definition
             .iter()
@@ -211,7 +206,7 @@ impl Job {
     /// Adds a note for each override that has no effect on this job. That is not an error, because an
     /// override may apply to only some experiments of a suite.
     fn note_missed_overrides(&mut self) {
-        let missed = self.request.overrides.missed(&self.origins());
+        let missed = self.request.reader.set.missed(&self.origins());
         let notes =
             missed.iter().map(|one| format!("note: --set {one} changes nothing here: no {}", one.needs()));
         self.notes.extend(notes);

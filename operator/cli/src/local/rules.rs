@@ -1,98 +1,157 @@
-//! Decides whether a testnet on this machine runs its images or the host's programs. The decision covers the whole
-//! testnet, and is stored with it as [`Testnet::in_images`].
+//! The rules of this machine. They decide whether a testnet runs its images or the host's programs. The decision
+//! covers the whole testnet, and is stored with it as [`Testnet::in_images`].
 
-use std::sync::{Once, OnceLock};
-
-use clap::ValueEnum as _;
-use netsplit_chain_api::Pods;
-use netsplit_plan::plan_testnet;
-use netsplit_spec::{Experiment, NodeGroup, Problem, Sidecar, Testnet};
-
-use crate::{
-    chains,
-    cli::{ImageMode, PlaceArgs, TargetKind},
-    problem::Usage,
+use std::{
+    cell::Cell,
+    path::{Path, PathBuf},
 };
 
-pub const VARIABLE: &str = "NETSPLIT_IMAGES";
+use clap::ValueEnum as _;
+use netsplit_backend_local::is_program;
+use netsplit_chain_api::{Catalog, Pods};
+use netsplit_cli_base::rules::{FieldError, Rules};
+use netsplit_plan::plan_testnet;
+use netsplit_spec::{Experiment, NodeGroup, Problem, Runtime, Sidecar, Testnet, checks::Script};
+
+use crate::{chains, cli::ImageMode, problem::Usage};
+
 /// The advice that ends each refusal of an image.
 const USE_HOST: &str = "pass `--images never` to run this machine's programs instead";
 /// The number of images that a message names.
 const NAMED_IMAGES: usize = 3;
 
-static REQUESTED: OnceLock<Requested> = OnceLock::new();
-
-#[derive(Clone, Copy, Default)]
-struct Requested {
+#[derive(Debug, Default)]
+pub struct MachineRules {
     /// The mode for new testnets.
     mode: ImageMode,
     /// Whether the mode comes from `--images`. Unlike the variable, the option also applies to existing testnets.
     is_option: bool,
+    has_warned: Cell<bool>,
 }
 
-impl Requested {
+impl MachineRules {
+    /// Takes the mode from `--images`, or else from the environment.
+    pub fn new(option: Option<ImageMode>) -> Result<Self, Usage> {
+        const NAME: &str = ImageMode::VARIABLE;
+        let mode = match (option, std::env::var(NAME).ok().filter(|value| !value.is_empty())) {
+            (Some(mode), _) => mode,
+            (None, None) => ImageMode::Auto,
+            (None, Some(value)) => ImageMode::from_str(&value, false)
+                .map_err(|_| Usage(format!("{NAME} is `{value}`: write auto, always or never")))?,
+        };
+        Ok(Self { mode, is_option: option.is_some(), has_warned: Cell::new(false) })
+    }
+
+    /// Resolves a stopped testnet that resumes without a file. Only `--images` changes its decision.
+    pub fn resolve_unchanged(&self, kept: Testnet) -> Result<Testnet, Usage> {
+        let in_images = if self.is_option { decide(self.mode, &kept)? } else { kept.in_images };
+        Ok(Testnet { in_images, ..kept })
+    }
+
     /// Returns the mode for a testnet that exists. The variable can only leave it on the host.
-    fn for_existing(self, existing: &Testnet) -> ImageMode {
+    fn for_existing(&self, existing: &Testnet) -> ImageMode {
         let applies = self.is_option || (self.mode == ImageMode::Never && !existing.in_images);
         if applies { self.mode } else { ImageMode::Auto }
     }
 }
 
-/// Reads the mode of this command from `--images` or from the environment. Only the first call has an effect.
-pub fn configure(place: &PlaceArgs) -> Result<(), Usage> {
-    let variable = std::env::var(VARIABLE).ok().filter(|value| !value.is_empty());
-    let mode = match (place.on, place.images, variable) {
-        (TargetKind::Kubernetes, Some(ImageMode::Never), _) => {
-            return Err(Usage("--images never is for --on machine: pods always run their images".to_owned()));
+impl Rules for MachineRules {
+    fn catalog(&self) -> Catalog {
+        chains::of
+    }
+
+    fn resolve(&self, document: Testnet, kept: Option<&Testnet>) -> Result<Testnet, Usage> {
+        let (mode, testnet) = match kept {
+            Some(kept) => (self.for_existing(kept), document.inheriting(kept)),
+            None => (self.mode, document),
+        };
+        Ok(Testnet { in_images: decide(mode, &testnet)?, ..testnet })
+    }
+
+    fn runtime(&self, testnet: &Testnet) -> Runtime {
+        Runtime::local(testnet)
+    }
+
+    fn script_error(&self, field: &str, script: &Script, folder: Option<&Path>) -> Option<FieldError> {
+        let program = script.words().into_iter().next()?;
+        let message = if program.contains('/') {
+            let file: PathBuf = folder.unwrap_or(Path::new("")).join(&program).components().collect();
+            match file.is_file() {
+                true if is_program(&file) => return None,
+                true => format!("{0} may not be run: `chmod +x {0}`", file.display()),
+                false => {
+                    format!(
+                        "there is no program {}: paths are relative to the directory of this file",
+                        file.display()
+                    )
+                }
+            }
+        } else {
+            if which::which(&program).is_ok() {
+                return None;
+            }
+            format!(
+                "there is no program `{program}` on the PATH: for a program next to this file, \
+             write `./{program}`"
+            )
+        };
+        Some(FieldError { field: format!("{field}.run"), message })
+    }
+
+    fn replaced_upgrades(&self, experiment: &Experiment, testnet: &Testnet) -> Vec<Problem> {
+        if !is_declared_on_host(testnet) || self.mode == ImageMode::Never {
+            return Vec::new();
         }
-        (TargetKind::Kubernetes, ..) | (TargetKind::Machine, None, None) => ImageMode::Auto,
-        (TargetKind::Machine, Some(mode), _) => mode,
-        (TargetKind::Machine, None, Some(value)) => ImageMode::from_str(&value, false)
-            .map_err(|_| Usage(format!("{VARIABLE} is `{value}`: write auto, always or never")))?,
-    };
-    REQUESTED.get_or_init(|| Requested { mode, is_option: place.images.is_some() });
-    Ok(())
-}
-
-fn requested() -> Requested {
-    REQUESTED.get().copied().unwrap_or_default()
-}
-
-/// Decides for a new testnet.
-pub fn for_new(mut testnet: Testnet, place: TargetKind) -> Result<Testnet, Usage> {
-    if place == TargetKind::Machine {
-        testnet.in_images = decide(requested().mode, &testnet)?;
+        let why = format!("needs the nodes to run in images: give every node an `image`, or {USE_HOST}");
+        let document = format!("Experiment/{}", experiment.name);
+        let replaced = experiment.upgrades().filter(|(_, to)| to.image.is_some() && to.program.is_some());
+        replaced
+            .map(|(n, _)| {
+                experiment.origin.problem(&document, &format!("spec.faults[{n}].to.image"), why.clone())
+            })
+            .collect()
     }
-    Ok(testnet)
-}
 
-/// Decides for an existing testnet that is to run as `wanted`.
-pub fn for_existing(wanted: &Testnet, existing: &Testnet) -> Result<bool, Usage> {
-    decide(requested().for_existing(existing), wanted)
-}
-
-/// Decides for a stopped testnet that resumes without a file. Only `--images` changes its decision.
-pub fn for_unchanged(kept: &Testnet) -> Result<bool, Usage> {
-    if requested().is_option { for_existing(kept, kept) } else { Ok(kept.in_images) }
-}
-
-/// Fails if a running testnet does not run what this command would choose.
-pub fn ensure_same(running: &Testnet) -> Result<(), Usage> {
-    if for_existing(running, running)? == running.in_images {
-        return Ok(());
+    fn find_upgrades(&self, experiment: &Experiment, testnet: &Testnet) -> Result<(), Usage> {
+        let found = netsplit_supervisor::upgrades::validate(experiment, testnet);
+        found.map(drop).map_err(|error| Usage(format!("{error:#}")))
     }
-    let name = &running.name;
-    Err(Usage(if running.in_images {
-        format!(
-            "testnet `{name}` runs in its images, and `--images never` applies only when it starts: run `netsplit stop \
+
+    fn ensure_same_choice(&self, running: &Testnet) -> Result<(), Usage> {
+        if decide(self.for_existing(running), running)? == running.in_images {
+            return Ok(());
+        }
+        let name = &running.name;
+        Err(Usage(if running.in_images {
+            format!(
+                "testnet `{name}` runs in its images, and `--images never` applies only when it starts: run `netsplit stop \
              {name}`, then `netsplit start {name} --images never`"
-        )
-    } else {
-        format!(
-            "testnet `{name}` runs this machine's programs instead of its images: run `netsplit stop {name}`, then \
+            )
+        } else {
+            format!(
+                "testnet `{name}` runs this machine's programs instead of its images: run `netsplit stop {name}`, then \
              `netsplit start {name} --images always`, or pass `--images never` to use it as it is"
-        )
-    }))
+            )
+        }))
+    }
+
+    fn overrides_images(&self, experiment: &Experiment, testnet: &Testnet) -> bool {
+        self.mode == ImageMode::Never
+            && is_declared_on_host(testnet)
+            && (experiment.upgrades().any(|(_, to)| to.image.is_some())
+                || named_images(testnet).is_ok_and(|named| !named.is_empty()))
+    }
+
+    fn warn(&self, testnet: &Testnet) -> Option<String> {
+        if testnet.in_images || self.mode == ImageMode::Never {
+            return None;
+        }
+        let warning = unused_images(testnet)?;
+        if !self.has_warned.replace(true) {
+            eprintln!("warning: {warning}");
+        }
+        Some(warning)
+    }
 }
 
 /// Returns whether a testnet runs in its images.
@@ -120,30 +179,6 @@ fn decide(mode: ImageMode, testnet: &Testnet) -> Result<bool, Usage> {
              remove the groups' `image`, or pass `--images never`",
         )),
     }
-}
-
-/// Returns a problem for each upgrade on this machine whose `program` would run in place of its `image`.
-pub fn replaced_upgrades(experiment: &Experiment, testnet: &Testnet) -> Vec<Problem> {
-    if !is_declared_on_host(testnet) || requested().mode == ImageMode::Never {
-        return Vec::new();
-    }
-    let why = format!("needs the nodes to run in images: give every node an `image`, or {USE_HOST}");
-    let document = format!("Experiment/{}", experiment.name);
-    let replaced = experiment.upgrades().filter(|(_, to)| to.image.is_some() && to.program.is_some());
-    replaced
-        .map(|(n, _)| {
-            experiment.origin.problem(&document, &format!("spec.faults[{n}].to.image"), why.clone())
-        })
-        .collect()
-}
-
-/// Returns whether the user has chosen the host's programs over images that a run names. A command that repeats
-/// the run has to make the same choice.
-pub fn overrides_images(experiment: &Experiment, testnet: &Testnet) -> bool {
-    requested().mode == ImageMode::Never
-        && is_declared_on_host(testnet)
-        && (experiment.upgrades().any(|(_, to)| to.image.is_some())
-            || named_images(testnet).is_ok_and(|named| !named.is_empty()))
 }
 
 fn is_declared_on_host(testnet: &Testnet) -> bool {
@@ -185,11 +220,8 @@ pub(super) fn advice_for_host(testnet: &Testnet) -> String {
     format!("\nhint: {USE_HOST}{}", hints.collect::<Vec<_>>().concat())
 }
 
-/// Returns the warning for a testnet on this machine whose images are not used, unless the user has asked for that.
-fn warning(testnet: &Testnet) -> Option<String> {
-    if testnet.in_images || requested().mode == ImageMode::Never {
-        return None;
-    }
+/// Returns a warning if a testnet that runs the host's programs names images.
+fn unused_images(testnet: &Testnet) -> Option<String> {
     // An error in a template is reported when the testnet starts.
     let unused = named_images(testnet).ok().filter(|named| !named.is_empty())?;
     let remedy = if testnet.chain.is_declared() {
@@ -199,14 +231,6 @@ fn warning(testnet: &Testnet) -> Option<String> {
     };
     let unused = netsplit_backend::first_few(&unused, NAMED_IMAGES);
     Some(format!("the nodes run this machine's programs, so their images are not used ({unused}): {remedy}"))
-}
-
-/// Returns the testnet's [`warning`] for a report. It also prints it, unless this command has printed one.
-pub fn warn(testnet: &Testnet, place: TargetKind) -> Option<String> {
-    static PRINTED: Once = Once::new();
-    let warning = (place == TargetKind::Machine).then(|| warning(testnet))??;
-    PRINTED.call_once(|| eprintln!("warning: {warning}"));
-    Some(warning)
 }
 
 #[cfg(test)]
@@ -247,12 +271,15 @@ mod tests {
     fn the_variable_does_not_take_an_existing_testnet_out_of_its_images() {
         let on_host = testnet(DECLARED, ["image: a"; 2]);
         let in_images = Testnet { in_images: true, ..on_host.clone() };
-        let never =
-            |is_option, existing| Requested { mode: ImageMode::Never, is_option }.for_existing(existing);
+        let never = |is_option, existing| {
+            MachineRules { mode: ImageMode::Never, is_option, ..MachineRules::default() }
+                .for_existing(existing)
+        };
         assert_eq!(never(false, &in_images), ImageMode::Auto);
         assert_eq!([never(true, &in_images), never(false, &on_host)], [ImageMode::Never; 2]);
-        assert!(ensure_same(&on_host).unwrap_err().0.contains("instead of its images"));
-        ensure_same(&in_images).unwrap();
+        let auto = MachineRules::default();
+        assert!(auto.ensure_same_choice(&on_host).unwrap_err().0.contains("instead of its images"));
+        auto.ensure_same_choice(&in_images).unwrap();
     }
 
     #[test]
@@ -267,6 +294,7 @@ mod tests {
 
     #[test]
     fn only_unused_images_cause_a_warning() {
+        let warning = |testnet: &Testnet| MachineRules::default().warn(testnet);
         let named = testnet(DECLARED, ["image: a", "sidecars: [{name: s, command: s, image: b}]"]);
         assert!(warning(&named).unwrap().ends_with("(a, b): `netsplit start --images always` uses them"));
         assert_eq!(warning(&Testnet { in_images: true, ..named }), None);

@@ -1,6 +1,6 @@
 //! Finds images. A command looks each name up only once, so all of its runs use the same image even if a tag moves.
 
-use std::{collections::BTreeMap, path::PathBuf, sync::LazyLock};
+use std::{collections::BTreeMap, path::PathBuf};
 
 use netsplit_host::error_chain;
 use netsplit_images::{Cache, Image, Resolved, Sources};
@@ -10,7 +10,8 @@ use tokio::sync::{Mutex, oneshot};
 use super::progress::{self, Display};
 
 /// This stays locked during a lookup, so that parallel runs wait for its result.
-static KNOWN: LazyLock<Mutex<Known>> = LazyLock::new(Mutex::default);
+#[derive(Default)]
+pub(super) struct Lookup(Mutex<Known>);
 
 /// What this command has found. Each key begins with the folder of a cache.
 #[derive(Default)]
@@ -20,37 +21,39 @@ struct Known {
     images: BTreeMap<(PathBuf, String), Image>,
 }
 
-/// Returns the image that a name stands for, which is then in the cache.
-pub(super) async fn pin(cache: &Cache, name: &str) -> Result<Pin, String> {
-    let mut known = KNOWN.lock().await;
-    let key = (cache.folder().to_owned(), name.to_owned());
-    if let Some(earlier) = known.names.get(&key) {
-        return earlier.clone();
+impl Lookup {
+    /// Returns the image that a name stands for, which is then in the cache.
+    pub(super) async fn pin(&self, cache: &Cache, name: &str) -> Result<Pin, String> {
+        let mut known = self.0.lock().await;
+        let key = (cache.folder().to_owned(), name.to_owned());
+        if let Some(earlier) = known.names.get(&key) {
+            return earlier.clone();
+        }
+        let found = resolve(cache, name.to_owned()).await.map(|Resolved { image, digest, source }| {
+            progress::announce(name, &digest, source);
+            let pin = Pin { name: name.to_owned(), id: image.id.clone(), digest };
+            known.images.insert((cache.folder().to_owned(), image.id.clone()), image);
+            pin
+        });
+        known.names.insert(key, found.clone());
+        found
     }
-    let found = resolve(cache, name.to_owned()).await.map(|Resolved { image, digest, source }| {
-        progress::announce(name, &digest, source);
-        let pin = Pin { name: name.to_owned(), id: image.id.clone(), digest };
-        known.images.insert((cache.folder().to_owned(), image.id.clone()), image);
-        pin
-    });
-    known.names.insert(key, found.clone());
-    found
-}
 
-/// Makes sure that a pinned image is in the cache. It looks nothing up unless the image has been removed.
-pub(super) async fn restore(cache: &Cache, pin: &Pin) -> Result<(), String> {
-    let mut known = KNOWN.lock().await;
-    let key = (cache.folder().to_owned(), pin.id.clone());
-    if known.images.contains_key(&key) {
-        return Ok(());
+    /// Makes sure that a pinned image is in the cache. It looks nothing up unless the image has been removed.
+    pub(super) async fn restore(&self, cache: &Cache, pin: &Pin) -> Result<(), String> {
+        let mut known = self.0.lock().await;
+        let key = (cache.folder().to_owned(), pin.id.clone());
+        if known.images.contains_key(&key) {
+            return Ok(());
+        }
+        let image = match cache.open(&pin.id).map_err(|error| error_chain(&error))? {
+            Some(image) => image,
+            None => fetch_again(cache, pin).await?,
+        };
+        progress::announce(&pin.name, &pin.digest, "pinned");
+        known.images.insert(key, image);
+        Ok(())
     }
-    let image = match cache.open(&pin.id).map_err(|error| error_chain(&error))? {
-        Some(image) => image,
-        None => fetch_again(cache, pin).await?,
-    };
-    progress::announce(&pin.name, &pin.digest, "pinned");
-    known.images.insert(key, image);
-    Ok(())
 }
 
 async fn fetch_again(cache: &Cache, Pin { name, id, digest }: &Pin) -> Result<Image, String> {

@@ -13,21 +13,22 @@ use netsplit_host::{
 use netsplit_spec::{Runtime, Testnet};
 use netsplit_supervisor::programs;
 
-use crate::problem::Usage;
+use super::MachineRules;
+use crate::{checks, problem::Usage};
 
 /// The disk space that a node needs before its first block is final, for its database, vote log and
 /// configuration.
 const NODE_BYTES: u64 = 4 << 20;
 
 /// Runs all checks, and returns an error that lists every problem.
-pub fn check(testnet: &Testnet) -> Result<(), Usage> {
+pub fn check(rules: &MachineRules, testnet: &Testnet) -> Result<(), Usage> {
     let dir = TestnetDir::of(&testnet.name).map_err(|error| refused(testnet, &[format!("{error:#}")]))?;
     let state = dir.root.parent().unwrap_or(&dir.root);
     let nodes = netsplit_spec::node_names(testnet).len();
     // Create the state directory before checking it, so that a new one gets the owner of its parent
     // directory.
     let state_is_ours = paths::make_root().and_then(|root| disk::writable(&root));
-    let script = crate::checks::load_script_problem(testnet, crate::cli::TargetKind::Machine)
+    let script = checks::load_script_problem(rules, testnet)
         .map_or(Ok(()), |problem| Err(anyhow::anyhow!("{problem}")));
     let checks = [programs(testnet), script, state_is_ours, room(state, nodes)];
     let problems: Vec<String> =
