@@ -20,6 +20,11 @@ fn a_missing_image_is_reported_until_it_is_loaded() {
     let operator = here.namespace.ok(&["get", "deployment/netsplit", "--output=json"]);
     here.namespace.apply(&operator.edited(&images.node, &late));
     here.namespace.ok(&["rollout", "status", "deployment/netsplit", "--timeout=60s"]);
+    // The earlier operator leads until it exits, and would give the node the image that exists.
+    until("the earlier operator is gone", PATIENCE, || {
+        let pods = ["get", "pods", "--selector=app.kubernetes.io/name=netsplit", "--output=name"];
+        here.namespace.ok(&pods).lines().count() == 1
+    });
     here.namespace.apply(&testnet("net", 1, ""));
     is_reported(
         &here,
