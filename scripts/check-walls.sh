@@ -41,9 +41,9 @@ for package in netsplit-{images,ethereum-genesis}; do
     forbid "$package" tokio "${others[@]}"
 done
 forbid netsplit-links netsplit-core netsplit-config netsplit-net netsplit-store netsplit-bft tonic
-# It is linked statically and runs in any image: system calls and nothing else.
-forbid netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
-forbid netsplit-interposer netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
+# These are linked statically into one small program, which runs in any image.
+forbid netsplit-node-shim tokio tonic netsplit-proto netsplit-links netsplit-backend
+forbid netsplit-interposer netsplit-node-shim tokio tonic netsplit-proto netsplit-links netsplit-backend
 for package in netsplit-{spec,plan,explore,chain-api,ceremony,load,outcome,builtin,builtin-cli,declared,signing,links,observe,node-shim,interposer,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,control,supervisor,report,cli-base,cli-kubernetes} netsplit; do
     forbid "$package" netsplit-net netsplit-store netsplit-chain netsplit-bft netsplit-pow netsplit-vm netsplit-files netsplit-discovery netsplit-node
 done

@@ -2,7 +2,9 @@
 
 use std::fmt;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CauseKind {
     UnseenSyncs,
     UnattachedProcess,
@@ -36,13 +38,9 @@ impl CauseKind {
         Self::ListenerDied,
     ];
 
-    /// Returns the name of the cause in the protocol.
+    /// Returns the name by which the manual lists the cause.
     pub fn code(self) -> &'static str {
         self.texts().0
-    }
-
-    pub fn from_code(code: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|kind| kind.code() == code)
     }
 
     fn texts(self) -> (&'static str, &'static str) {
@@ -70,7 +68,7 @@ impl CauseKind {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cause {
     pub kind: CauseKind,
     /// Names the file, process or call.

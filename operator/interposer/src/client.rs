@@ -1,7 +1,7 @@
 //! The client of a listener's control socket.
 
 use std::{
-    io::{self, BufRead as _, BufReader, ErrorKind, Read as _, Write as _},
+    io::{self, ErrorKind, Write as _},
     os::unix::net::UnixStream,
     path::PathBuf,
     process::Command,
@@ -9,11 +9,11 @@ use std::{
 };
 
 use crate::{
-    Cause, CauseKind, failed_to, fd_path, listener,
-    protocol::{Features, Request, Role, Status},
+    Cause, CauseKind, failed_to, fd_path, frame, invalid, listener,
+    protocol::{Answer, Features, Request, Role, Status},
 };
 
-const MAX_ANSWER: u64 = 64 << 20;
+const MAX_ANSWER: usize = 64 << 20;
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Each request blocks, and uses a new connection.
@@ -86,13 +86,7 @@ impl Client {
 }
 
 fn exchange(mut stream: &UnixStream, request: Request) -> io::Result<Status> {
-    stream.write_all(format!("{request}\n").as_bytes())?;
-    let mut reader = BufReader::new(stream.take(MAX_ANSWER));
-    let mut answer = String::new();
-    while !answer.ends_with("\n\n") {
-        if reader.read_line(&mut answer).map_err(failed_to("read the listener's answer"))? == 0 {
-            return Err(io::Error::new(ErrorKind::UnexpectedEof, "the listener's answer is incomplete"));
-        }
-    }
-    answer.trim_end_matches('\n').parse()
+    stream.write_all(&frame::encode(&request))?;
+    let answer: Answer = frame::read(stream, MAX_ANSWER).map_err(failed_to("read the listener's answer"))?;
+    answer.map_err(invalid)
 }

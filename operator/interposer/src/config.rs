@@ -1,11 +1,10 @@
 //! The listener's settings and their form on its command line.
 
-use std::{ffi::OsString, io, path::PathBuf};
+use std::{ffi::OsString, fmt, io, path::PathBuf, str::FromStr};
 
 use crate::{
     invalid,
     model::{Limits, NameRules},
-    protocol::parse,
 };
 
 const USAGE: &str = "expected --socket PATH --state FOLDER [--name NAME] [--data FOLDER] \
@@ -100,4 +99,29 @@ impl Config {
         }
         Ok(config)
     }
+}
+
+impl fmt::Display for NameRules {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Journal => "journal",
+            Self::Strict => "strict",
+        })
+    }
+}
+
+impl FromStr for NameRules {
+    type Err = &'static str;
+
+    fn from_str(word: &str) -> Result<Self, Self::Err> {
+        match word {
+            "journal" => Ok(Self::Journal),
+            "strict" => Ok(Self::Strict),
+            _ => Err("expected journal or strict"),
+        }
+    }
+}
+
+fn parse<T: FromStr<Err: fmt::Display>>(word: &str) -> io::Result<T> {
+    word.parse().map_err(|error| invalid(format!("{word:?} is not valid: {error}")))
 }

@@ -22,6 +22,7 @@ mod cause;
 mod client;
 mod config;
 mod fd_path;
+pub mod frame;
 #[cfg_attr(not(target_arch = "x86_64"), path = "unsupported.rs")]
 mod listener;
 pub mod model;

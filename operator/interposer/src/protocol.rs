@@ -1,40 +1,23 @@
 //! The listener's control protocol, over a Unix stream socket.
 //!
-//! A request is one line. Its answer is a [`Status`] with one fact on each line, or the line `error WHY`, and
-//! ends with an empty line. Durations in requests are in milliseconds.
-//!
-//! ```text
-//! status
-//! disk DELAY FULL FAIL_WRITES FAIL_SYNCS LEASE      for example: disk 200 false false false 30000
-//! clock OFFSET LEASE
-//! stall LEASE
-//! power-loss [SEED]
-//! settle
-//! shutdown
-//! ```
+//! A [`Request`] and its [`Answer`] are one [frame](crate::frame) each.
 //!
 //! Repeating a request renews its lease, and a lease of 0 ends the fault. A message that carries a file
 //! descriptor hands over a seccomp filter, and has no answer. Its first byte is the [`Role`], and the
 //! others are the name of the process.
 
-use std::{
-    collections::BTreeSet,
-    ffi::{OsStr, OsString},
-    fmt, io,
-    os::unix::ffi::{OsStrExt as _, OsStringExt as _},
-    path::PathBuf,
-    str::FromStr,
-    time::Duration,
-};
+use std::{collections::BTreeSet, ffi::OsString, io, path::PathBuf, time::Duration};
 
-use crate::{Cause, CauseKind, invalid, model::NameRules, points::Reports};
+use serde::{Deserialize, Serialize};
+
+use crate::{Cause, CauseKind, frame, invalid, model::NameRules, points::Reports};
 
 /// The longest lease, and the longest delay of a sync.
 pub const MAX_DURATION: Duration = Duration::from_hours(1);
 /// The largest offset, 50 years, keeps the shifted time after 1970.
 pub const MAX_OFFSET_MS: u64 = 50 * 365 * 86_400_000;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskFault {
     pub sync_delay: Duration,
     /// Calls that need a new file or a new block fail with `ENOSPC`.
@@ -51,7 +34,7 @@ impl DiskFault {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
     Status,
     Disk {
@@ -77,6 +60,27 @@ pub enum Request {
     Shutdown,
 }
 
+impl Request {
+    /// Fails if a value exceeds its limit.
+    pub fn check(self) -> io::Result<()> {
+        let longest = match self {
+            Self::Clock { offset_ms, .. } if offset_ms.unsigned_abs() > MAX_OFFSET_MS => {
+                return Err(invalid(format!("the offset of {offset_ms} ms exceeds the limit of 50 years")));
+            }
+            Self::Disk { fault, lease } => lease.max(fault.sync_delay),
+            Self::Clock { lease, .. } | Self::Stall { lease } => lease,
+            Self::Status | Self::PowerLoss { .. } | Self::Settle | Self::Shutdown => Duration::ZERO,
+        };
+        if longest > MAX_DURATION {
+            return Err(invalid(format!("{} ms exceeds the limit of one hour", longest.as_millis())));
+        }
+        Ok(())
+    }
+}
+
+/// The status after a request, or the reason why the request was refused.
+pub type Answer = Result<Status, String>;
+
 /// What an attached command and its descendants are to the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
@@ -97,14 +101,14 @@ impl TryFrom<u8> for Role {
 }
 
 /// The mechanisms that a listener was started with.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Features {
     pub disk: bool,
     pub clock: bool,
 }
 
 /// Numbers of calls in the node's folder since the listener started.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskCounts {
     /// Writes and changes of size that were passed on to the kernel.
     pub writes: u64,
@@ -119,7 +123,7 @@ pub struct DiskCounts {
 }
 
 /// Proof that a process, or a fork of it, has read the shifted clock during the latest clock fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockReading {
     /// The process, or 0 if it has made a system call, or if there were too many processes to tell them apart.
     pub pid: u32,
@@ -129,34 +133,38 @@ pub struct ClockReading {
 }
 
 /// Something that a power loss took back. Paths are relative to the node's folder.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Lost {
     /// The bytes that differ, including a change of size. The path is the file's name before the power loss.
     Bytes {
+        #[serde(with = "frame::path")]
         path: PathBuf,
         count: u64,
     },
     /// The same for a file that has lost pages because their sync had failed.
     FailedSync {
+        #[serde(with = "frame::path")]
         path: PathBuf,
         count: u64,
     },
-    Creation(PathBuf),
-    Removal(PathBuf),
+    Creation(#[serde(with = "frame::path")] PathBuf),
+    Removal(#[serde(with = "frame::path")] PathBuf),
     Rename {
+        #[serde(with = "frame::path")]
         from: PathBuf,
+        #[serde(with = "frame::path")]
         to: PathBuf,
     },
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Loss {
     pub names: NameRules,
     pub torn_seed: Option<u64>,
     pub lost: Vec<Lost>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
     pub features: Features,
     /// The number of attached commands that still have a process, according to the kernel.
@@ -172,7 +180,7 @@ pub struct Status {
     pub is_stalled: bool,
     pub counts: DiskCounts,
     /// The first files for which the latest disk fault has failed a call.
-    pub failed_files: Vec<PathBuf>,
+    pub failed_files: Vec<OsString>,
     pub readings: Vec<ClockReading>,
     /// The system calls that were refused with `ENOSYS`.
     pub refused: BTreeSet<String>,
@@ -226,234 +234,10 @@ impl Status {
     }
 }
 
-impl fmt::Display for NameRules {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Journal => "journal",
-            Self::Strict => "strict",
-        })
-    }
-}
-
-impl FromStr for NameRules {
-    type Err = &'static str;
-
-    fn from_str(word: &str) -> Result<Self, Self::Err> {
-        match word {
-            "journal" => Ok(Self::Journal),
-            "strict" => Ok(Self::Strict),
-            _ => Err("expected journal or strict"),
-        }
-    }
-}
-
-impl fmt::Display for DiskFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { sync_delay, full, fail_writes, fail_syncs } = self;
-        write!(f, "{} {full} {fail_writes} {fail_syncs}", sync_delay.as_millis())
-    }
-}
-
-impl fmt::Display for Request {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Status => write!(f, "status"),
-            Self::Disk { fault, lease } => write!(f, "disk {fault} {}", lease.as_millis()),
-            Self::Clock { offset_ms, lease } => write!(f, "clock {offset_ms} {}", lease.as_millis()),
-            Self::Stall { lease } => write!(f, "stall {}", lease.as_millis()),
-            Self::PowerLoss { torn_seed: None } => write!(f, "power-loss"),
-            Self::PowerLoss { torn_seed: Some(seed) } => write!(f, "power-loss {seed}"),
-            Self::Settle => write!(f, "settle"),
-            Self::Shutdown => write!(f, "shutdown"),
-        }
-    }
-}
-
-impl FromStr for Request {
-    type Err = io::Error;
-
-    fn from_str(line: &str) -> io::Result<Self> {
-        Ok(match line.split_whitespace().collect::<Vec<_>>()[..] {
-            ["status"] => Self::Status,
-            ["disk", delay, full, writes, syncs, lease] => {
-                Self::Disk { fault: disk_fault([delay, full, writes, syncs])?, lease: duration(lease)? }
-            }
-            ["clock", offset, lease] => {
-                let offset_ms: i64 = parse(offset)?;
-                if offset_ms.unsigned_abs() > MAX_OFFSET_MS {
-                    return Err(invalid(format!("the offset of {offset} ms exceeds the limit of 50 years")));
-                }
-                Self::Clock { offset_ms, lease: duration(lease)? }
-            }
-            ["stall", lease] => Self::Stall { lease: duration(lease)? },
-            ["power-loss"] => Self::PowerLoss { torn_seed: None },
-            ["power-loss", seed] => Self::PowerLoss { torn_seed: Some(parse(seed)?) },
-            ["settle"] => Self::Settle,
-            ["shutdown"] => Self::Shutdown,
-            _ => return Err(invalid(format!("the request {line:?} is unknown or has the wrong arguments"))),
-        })
-    }
-}
-
-impl fmt::Display for Status {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let DiskCounts { writes, syncs, delayed, stalled, no_space, io_errors, failed_syncs } = self.counts;
-        writeln!(f, "features {} {}", self.features.disk, self.features.clock)?;
-        writeln!(f, "attached {}", self.attached)?;
-        writeln!(f, "leases {} {}", self.disk_lease.as_millis(), self.clock_lease.as_millis())?;
-        writeln!(f, "faults {} {} {}", self.fault, self.offset_ms, self.is_stalled)?;
-        writeln!(f, "counts {writes} {syncs} {delayed} {stalled} {no_space} {io_errors} {failed_syncs}")?;
-        for ClockReading { pid, at_ms, offset_ms } in &self.readings {
-            writeln!(f, "reading {pid} {at_ms} {offset_ms}")?;
-        }
-        for call in &self.refused {
-            writeln!(f, "refused {call}")?;
-        }
-        for call in &self.tolerated {
-            writeln!(f, "tolerated {call}")?;
-        }
-        for path in &self.failed_files {
-            writeln!(f, "failed {}", escape(path))?;
-        }
-        for cause in &self.causes {
-            writeln!(f, "invalid {} {}", cause.kind.code(), escape(&cause.detail))?;
-        }
-        self.crash.fmt(f)?;
-        let Some(loss) = &self.loss else { return Ok(()) };
-        writeln!(f, "loss {}", loss.names)?;
-        if let Some(seed) = loss.torn_seed {
-            writeln!(f, "torn {seed}")?;
-        }
-        loss.lost.iter().try_for_each(|lost| match lost {
-            Lost::Bytes { path, count } => writeln!(f, "bytes {} {count}", escape(path)),
-            Lost::FailedSync { path, count } => writeln!(f, "failed-sync {} {count}", escape(path)),
-            Lost::Creation(path) => writeln!(f, "creation {}", escape(path)),
-            Lost::Removal(path) => writeln!(f, "removal {}", escape(path)),
-            Lost::Rename { from, to } => writeln!(f, "rename {} {}", escape(from), escape(to)),
-        })
-    }
-}
-
-impl FromStr for Status {
-    type Err = io::Error;
-
-    fn from_str(text: &str) -> io::Result<Self> {
-        let mut status = Self::default();
-        for line in text.lines() {
-            // An unknown line may be a cause of Invalid, so it is never skipped.
-            let unknown = || invalid(format!("the listener's answer has the unknown line {line:?}"));
-            match (&line.split(' ').collect::<Vec<_>>()[..], &mut status.loss) {
-                (["error", why @ ..], _) => return Err(invalid(why.join(" "))),
-                (["features", disk, clock], _) => {
-                    status.features = Features { disk: parse(disk)?, clock: parse(clock)? };
-                }
-                (["attached", count], _) => status.attached = parse(count)?,
-                (["leases", disk, clock], _) => {
-                    status.disk_lease = Duration::from_millis(parse(disk)?);
-                    status.clock_lease = Duration::from_millis(parse(clock)?);
-                }
-                (&["faults", delay, full, writes, syncs, offset, is_stalled], _) => {
-                    status.fault = disk_fault([delay, full, writes, syncs])?;
-                    status.offset_ms = parse(offset)?;
-                    status.is_stalled = parse(is_stalled)?;
-                }
-                (["counts", writes, syncs, delayed, stalled, no_space, io_errors, failed_syncs], _) => {
-                    status.counts = DiskCounts {
-                        writes: parse(writes)?,
-                        syncs: parse(syncs)?,
-                        delayed: parse(delayed)?,
-                        stalled: parse(stalled)?,
-                        no_space: parse(no_space)?,
-                        io_errors: parse(io_errors)?,
-                        failed_syncs: parse(failed_syncs)?,
-                    };
-                }
-                (["reading", pid, at, offset], _) => status.readings.push(ClockReading {
-                    pid: parse(pid)?,
-                    at_ms: parse(at)?,
-                    offset_ms: parse(offset)?,
-                }),
-                (["refused", call], _) => status.refused.extend([(*call).to_owned()]),
-                (["tolerated", call], _) => status.tolerated.extend([(*call).to_owned()]),
-                (["failed", path], _) => status.failed_files.push(unescape(path)?),
-                (["invalid", code, detail], _) => {
-                    let kind = CauseKind::from_code(code);
-                    status.causes.push(Cause::new(kind.ok_or_else(unknown)?, unescape(detail)?.display()));
-                }
-                (["loss", names], loss) => {
-                    *loss = Some(Loss { names: parse(names)?, torn_seed: None, lost: Vec::new() });
-                }
-                (["torn", seed], Some(loss)) => loss.torn_seed = Some(parse(seed)?),
-                (["bytes", path, count], Some(loss)) => {
-                    loss.lost.push(Lost::Bytes { path: unescape(path)?, count: parse(count)? });
-                }
-                (["failed-sync", path, count], Some(loss)) => {
-                    loss.lost.push(Lost::FailedSync { path: unescape(path)?, count: parse(count)? });
-                }
-                (["creation", path], Some(loss)) => loss.lost.push(Lost::Creation(unescape(path)?)),
-                (["removal", path], Some(loss)) => loss.lost.push(Lost::Removal(unescape(path)?)),
-                (["rename", from, to], Some(loss)) => {
-                    loss.lost.push(Lost::Rename { from: unescape(from)?, to: unescape(to)? });
-                }
-                (words, _) if status.crash.read_line(words)? => {}
-                _ => return Err(unknown()),
-            }
-        }
-        Ok(status)
-    }
-}
-
-pub(crate) fn parse<T: FromStr<Err: fmt::Display>>(word: &str) -> io::Result<T> {
-    word.parse().map_err(|error| invalid(format!("{word:?} is not valid: {error}")))
-}
-
-fn disk_fault([delay, full, writes, syncs]: [&str; 4]) -> io::Result<DiskFault> {
-    Ok(DiskFault {
-        sync_delay: duration(delay)?,
-        full: parse(full)?,
-        fail_writes: parse(writes)?,
-        fail_syncs: parse(syncs)?,
-    })
-}
-
-fn duration(word: &str) -> io::Result<Duration> {
-    let duration = Duration::from_millis(parse(word)?);
-    if duration > MAX_DURATION {
-        return Err(invalid(format!("{word} ms exceeds the limit of one hour")));
-    }
-    Ok(duration)
-}
-
-/// Percent-encodes the text, because a file's name can contain spaces, line breaks and invalid UTF-8.
-pub(crate) fn escape(text: &impl AsRef<OsStr>) -> impl fmt::Display {
-    fmt::from_fn(|f| {
-        text.as_ref().as_bytes().iter().try_for_each(|&byte| {
-            if byte.is_ascii_graphic() && byte != b'%' {
-                write!(f, "{}", char::from(byte))
-            } else {
-                write!(f, "%{byte:02x}")
-            }
-        })
-    })
-}
-
-pub(crate) fn unescape_text(word: &str) -> io::Result<String> {
-    Ok(unescape(word)?.to_string_lossy().into_owned())
-}
-
-fn unescape(word: &str) -> io::Result<PathBuf> {
-    let mut parts = word.split('%');
-    let mut bytes = Vec::from(parts.next().unwrap_or_default());
-    for part in parts {
-        let byte = part.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        bytes.push(byte.ok_or_else(|| invalid(format!("{word:?} is not percent-encoded")))?);
-        bytes.extend(&part.as_bytes()[2..]);
-    }
-    Ok(OsString::from_vec(bytes).into())
-}
-
 #[cfg(test)]
 mod tests {
+    use std::os::unix::ffi::OsStringExt as _;
+
     use super::*;
     use crate::model::Random;
 
@@ -476,7 +260,8 @@ mod tests {
                 Request::Stall { lease },
                 Request::PowerLoss { torn_seed },
             ] {
-                assert_eq!(request.to_string().parse::<Request>().unwrap(), request);
+                assert_eq!(frame::from_bytes::<Request>(&frame::to_bytes(&request)).unwrap(), request);
+                request.check().unwrap();
             }
             let mut path = || {
                 PathBuf::from(OsString::from_vec((0..seed % 20).map(|_| random.below(256) as u8).collect()))
@@ -507,24 +292,35 @@ mod tests {
                     failed_syncs: 5,
                 },
                 readings: vec![ClockReading { pid: 7, at_ms: 8, offset_ms }],
-                failed_files: vec![path()],
+                failed_files: vec![path().into()],
                 refused: ["io_setup".to_owned()].into(),
                 tolerated: ["openat2".to_owned()].into(),
                 causes: CauseKind::ALL.map(|kind| Cause::new(kind, path().display())).into(),
                 loss: Some(Loss { names: NameRules::Strict, torn_seed, lost }),
             };
-            assert_eq!(status.to_string().parse::<Status>().unwrap(), status);
+            assert_eq!(frame::from_bytes::<Status>(&frame::to_bytes(&status)).unwrap(), status);
         }
     }
 
     #[test]
-    fn malformed_lines_are_errors() {
-        for line in ["", "stall", "stall -1", "stall 3600001", "clock -9223372036854775808 1", "settle 1"] {
-            assert!(line.parse::<Request>().is_err(), "{line}");
+    fn values_beyond_their_limits_are_refused() {
+        let (lease, too_long) = (MAX_DURATION, MAX_DURATION + Duration::from_millis(1));
+        for request in [
+            Request::Stall { lease: too_long },
+            Request::Clock { offset_ms: 0, lease: too_long },
+            Request::Clock { offset_ms: i64::MIN, lease },
+            Request::Disk { fault: DiskFault::default(), lease: too_long },
+            Request::Disk { fault: DiskFault { sync_delay: too_long, ..DiskFault::default() }, lease },
+        ] {
+            assert!(request.check().is_err(), "{request:?}");
         }
-        for line in ["invalid new-cause x", "invalid shared-file %f", "bytes f 1", "error no"] {
-            assert!(line.parse::<Status>().is_err(), "{line}");
-        }
+    }
+
+    #[test]
+    fn an_unknown_cause_is_never_skipped() {
+        let mut bytes = frame::to_bytes(&Cause::new(CauseKind::ListenerDied, "x"));
+        bytes[0] = CauseKind::ALL.len() as u8;
+        frame::from_bytes::<Cause>(&bytes).unwrap_err();
     }
 
     #[test]

@@ -1,6 +1,10 @@
 //! The command of a node's process, before its program is looked up.
 
-use std::{os::unix::process::CommandExt as _, path::PathBuf, process::Command};
+use std::{
+    os::unix::process::CommandExt as _,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use crate::{
     containers, home,
@@ -22,6 +26,16 @@ pub(crate) struct CommandLine {
 }
 
 impl CommandLine {
+    /// Describes a command that runs in the node's image, with `folder` as its current folder and its home.
+    pub fn in_folder(words: &[String], environment: &[(String, String)], folder: &Path) -> Self {
+        Self {
+            words: words.to_vec(),
+            environment: environment.to_vec(),
+            folder: Some(folder.to_owned()),
+            image_of: None,
+        }
+    }
+
     /// Looks the program up and builds the command. Call this for each start, because an upgrade may have replaced
     /// the [container](crate::image_root).
     pub fn build(&self) -> Result<Command, LaunchError> {

@@ -1,7 +1,8 @@
 //! How the processes of a node have exited, and which of these exits are crashes.
 //!
 //! The parent of the processes records the exits in a file, from which either backend reads them. The file
-//! outlasts that parent, and is replaced at the first exit after the node's next start.
+//! outlasts that parent, and is replaced at the first exit after the node's next start. It stays in a stopped
+//! testnet's folder, so it consists of [records](crate::records).
 
 use std::{
     io,

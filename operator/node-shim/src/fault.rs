@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 /// The state in which a fault keeps a process.
 ///
 /// The variants are ordered by strength. If several faults affect one process, the strongest one applies.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum ProcessFault {
     /// The process runs on a failing disk. If it exits, it starts again when the fault ends.
     MayExit,
@@ -92,7 +95,7 @@ impl ProcessFault {
         strongest
     }
 
-    /// Returns the fault's name in the shim's protocol and in the launcher's files.
+    /// Returns the fault's name in the [states of processes](crate::processes).
     pub(crate) fn word(self) -> String {
         let word = match self {
             Self::MayExit => "may-exit",

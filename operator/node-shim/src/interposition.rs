@@ -21,6 +21,7 @@ use netsplit_interposer::{
     points::{self, Orders},
     protocol::{Features, Request},
 };
+use serde::{Deserialize, Serialize};
 
 pub use self::{
     container::{FLAG, MEMORY_VARIABLE, TRIAL_FLAG, probe, serve, trial},
@@ -37,7 +38,7 @@ const SOCKET_EXTENSION: &str = "listener";
 const UNSUPPORTED_EXTENSION: &str = "unsupported";
 
 /// What a node's listeners do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Interposition {
     pub features: Features,
     pub names: NameRules,
@@ -67,9 +68,9 @@ pub fn sockets(records: &Path) -> io::Result<Vec<PathBuf>> {
     files_with(records, SOCKET_EXTENSION)
 }
 
-/// Gives all listeners of a node the text of their [`Orders`], with a lease that starts now.
-pub fn write_orders(records: &Path, orders: &str, lease: Duration) -> io::Result<()> {
-    crate::processes::replace(records, points::FILE, &Orders::leased(orders, lease))
+/// Gives all listeners of a node their orders, with a lease that starts now.
+pub fn write_orders(records: &Path, orders: &Orders, lease: Duration) -> io::Result<()> {
+    crate::processes::replace(records, points::FILE, &orders.leased(lease)?)
 }
 
 pub fn client(socket: PathBuf) -> Client {

@@ -144,6 +144,7 @@ impl Launch {
         self.start_within.unwrap_or_default().max(PORT_LIMIT)
     }
 
+    /// Returns the launch file. Its format [must not change](records).
     pub fn encode(&self) -> Vec<u8> {
         let mut all = Vec::new();
         let mut record = |word: &str, bytes: &[u8]| records::push(&mut all, word, bytes);
@@ -354,12 +355,8 @@ impl Launch {
     }
 
     fn command_line(&self, words: &[String], folder: &Path, sidecar: Option<&Sidecar>) -> CommandLine {
-        CommandLine {
-            words: words.to_vec(),
-            environment: self.environment.clone(),
-            folder: Some(folder.to_owned()),
-            image_of: sidecar.filter(|sidecar| sidecar.image.is_some()).map(|sidecar| sidecar.name.clone()),
-        }
+        let image_of = sidecar.filter(|sidecar| sidecar.image.is_some()).map(|sidecar| sidecar.name.clone());
+        CommandLine { image_of, ..CommandLine::in_folder(words, &self.environment, folder) }
     }
 
     pub(crate) fn command_of(&self, words: &[String], folder: &Path) -> Result<Command, String> {

@@ -1,7 +1,9 @@
 //! The error with which a launcher exits.
 
+use serde::{Deserialize, Serialize};
+
 /// The reason why a launcher could not run its node.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LaunchError {
     /// The message for the user.
     pub message: String,

@@ -1,17 +1,7 @@
 //! The shim and the launcher, which run a node's processes and apply faults to them.
 //!
-//! This module defines the shim's protocol, which has one line for each request and answer, over a Unix
-//! socket.
-//!
-//! ```text
-//! hold kill 30000    ->  state=killed:9 pid=7 paused=no held=kill left=30000 restarts=0 upgrade=0
-//! free               ->  state=running pid=9 paused=no held=none left=0 restarts=1 upgrade=0
-//! status             ->  the same, and changes nothing
-//! anything else      ->  error WHY
-//! ```
-//!
-//! `hold` suspends the node, and repeating it renews the lease. The shim ends a suspension whose lease has
-//! expired.
+//! This module defines the shim's protocol over a Unix socket. Each [`Request`] and each [`Answer`] is one line of
+//! JSON.
 //!
 //! # Where to change what
 //!
@@ -33,7 +23,6 @@ pub mod cpu_wait;
 pub mod direct_output;
 pub mod exits;
 mod fault;
-pub mod frame;
 mod home;
 pub mod host_variables;
 pub mod image_root;
@@ -58,15 +47,17 @@ mod relays;
 pub mod script;
 pub mod setup;
 mod shutdown_evidence;
+pub mod sockets;
 pub mod subreaper;
 mod tails;
 pub mod upgrade;
 pub mod usage_text;
 mod watched_log;
 
-use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
+use std::{io, time::Duration};
 
 pub use netsplit_interposer as interposer;
+use serde::{Deserialize, Serialize};
 
 pub use self::{
     fault::{FaultAction, ProcessFault},
@@ -89,8 +80,9 @@ pub fn is_crash(code: Option<i32>, signal: Option<i32>) -> bool {
     matches!(signal, Some(SIGABRT | SIGBUS | SIGFPE | SIGILL | SIGSEGV | SIGSYS | SIGTRAP))
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
+    /// Suspends the node, or renews the lease. The shim ends a suspension whose lease has expired.
     Suspend {
         fault: ProcessFault,
         /// The lease, counted from now.
@@ -100,7 +92,7 @@ pub enum Request {
     Status,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum State {
     /// The program has not been started yet.
     Starting,
@@ -110,7 +102,7 @@ pub enum State {
     Killed(i32),
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
     pub state: State,
     /// The id of the latest process in the container's PID namespace. It remains set after the process exits.
@@ -126,162 +118,76 @@ pub struct Status {
     pub upgrade: u64,
 }
 
-/// The error for a line that is not part of this version's protocol.
-#[derive(Debug, PartialEq, Eq)]
-pub struct ProtocolError(String);
+/// The status after a request, or the reason why the request was refused.
+pub type Answer = Result<Status, String>;
 
-impl fmt::Display for ProtocolError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for ProtocolError {}
-
-impl fmt::Display for Request {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Suspend { fault, lease } => write!(f, "hold {} {}", fault.word(), lease.as_millis()),
-            Self::Free => f.write_str("free"),
-            Self::Status => f.write_str("status"),
-        }
-    }
-}
-
-impl FromStr for Request {
-    type Err = ProtocolError;
-
-    fn from_str(line: &str) -> Result<Self, ProtocolError> {
-        let words: Vec<&str> = line.split(' ').collect();
-        match words.as_slice() {
-            ["free"] => Ok(Self::Free),
-            ["status"] => Ok(Self::Status),
-            ["hold", fault, lease] => {
-                let fault = ProcessFault::from_word(fault).ok_or_else(|| {
-                    ProtocolError(format!(
-                        "unknown hold {fault:?}: use kill, pause, restart, fail, may-exit or power-off"
-                    ))
-                })?;
-                let millis = lease.parse().ok().map(Duration::from_millis);
-                let lease = millis.filter(|lease| !lease.is_zero() && *lease <= MAX_LEASE);
-                let most = MAX_LEASE.as_millis();
-                let lease = lease
-                    .ok_or_else(|| ProtocolError(format!("a lease must be 1 to {most} milliseconds")))?;
-                Ok(Self::Suspend { fault, lease })
+impl Request {
+    /// Parses a line. The error is the text for the [`Answer`].
+    pub fn from_line(line: &[u8]) -> Result<Self, String> {
+        match serde_json::from_slice(line).map_err(|error| format!("malformed request: {error}"))? {
+            Self::Suspend { lease, .. } if lease.is_zero() || lease > MAX_LEASE => {
+                Err(format!("a lease must be 1 to {} milliseconds", MAX_LEASE.as_millis()))
             }
-            _ => Err(ProtocolError(
-                "use `hold kill|pause|restart|fail LEASE_MS`, `free` or `status`".to_owned(),
-            )),
+            request => Ok(request),
         }
     }
 }
 
-impl fmt::Display for State {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Starting => f.write_str("starting"),
-            Self::Running => f.write_str("running"),
-            Self::Exited(code) => write!(f, "exited:{code}"),
-            Self::Killed(signal) => write!(f, "killed:{signal}"),
-        }
+impl Status {
+    /// Parses the line of an [`Answer`].
+    pub fn from_line(line: &[u8]) -> io::Result<Self> {
+        serde_json::from_slice::<Answer>(line)?.map_err(io::Error::other)
     }
 }
 
-impl State {
-    fn of(word: &str) -> Option<Self> {
-        match word.split_once(':') {
-            None if word == "starting" => Some(Self::Starting),
-            None if word == "running" => Some(Self::Running),
-            Some(("exited", code)) => code.parse().ok().map(Self::Exited),
-            Some(("killed", signal)) => signal.parse().ok().map(Self::Killed),
-            _ => None,
-        }
-    }
-}
-
-impl fmt::Display for Status {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { state, pid, paused, suspension, left, restarts, upgrade } = self;
-        let pid = pid.map_or_else(|| "none".to_owned(), |pid| pid.to_string());
-        let paused = if *paused { "yes" } else { "no" };
-        let fault = suspension.map_or_else(|| "none".to_owned(), ProcessFault::word);
-        let left = left.as_millis();
-        write!(
-            f,
-            "state={state} pid={pid} paused={paused} held={fault} left={left} restarts={restarts} upgrade={upgrade}"
-        )
-    }
-}
-
-impl FromStr for Status {
-    type Err = ProtocolError;
-
-    fn from_str(line: &str) -> Result<Self, ProtocolError> {
-        let fields: BTreeMap<&str, &str> =
-            line.split(' ').filter_map(|field| field.split_once('=')).collect();
-        let read = |name: &str| fields.get(name).copied();
-        let option = |word: &str| if word == "none" { Some(None) } else { Some(Some(word.parse().ok()?)) };
-        let status = || {
-            Some(Self {
-                state: State::of(read("state")?)?,
-                pid: option(read("pid")?)?,
-                paused: match read("paused")? {
-                    "yes" => true,
-                    "no" => false,
-                    _ => return None,
-                },
-                suspension: match read("held")? {
-                    "none" => None,
-                    word => Some(ProcessFault::from_word(word)?),
-                },
-                left: Duration::from_millis(read("left")?.parse().ok()?),
-                restarts: read("restarts")?.parse().ok()?,
-                upgrade: read("upgrade")?.parse().ok()?,
-            })
-        };
-        status().ok_or_else(|| ProtocolError(format!("malformed status of a shim: {line:?}")))
-    }
+/// Encodes a [`Request`] or an [`Answer`], with its line feed.
+pub fn to_line(message: &impl Serialize) -> Vec<u8> {
+    let mut line = serde_json::to_vec(message).expect("requests and answers are plain data");
+    line.push(b'\n');
+    line
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    const TORN: ProcessFault = ProcessFault::PoweredOff { torn_seed: Some(u64::MAX) };
+
     #[test]
-    fn requests_and_statuses_are_parsed_as_written() {
-        let lease = Duration::from_secs(30);
-        let requests = ProcessFault::ALL.map(|fault| Request::Suspend { fault, lease });
-        let torn = Request::Suspend { fault: ProcessFault::PoweredOff { torn_seed: Some(u64::MAX) }, lease };
-        let interrupted = Request::Suspend { fault: ProcessFault::Interrupted { after_ms: 20 }, lease };
-        for request in requests.into_iter().chain([torn, interrupted, Request::Free, Request::Status]) {
-            assert_eq!(request.to_string().parse(), Ok(request));
-        }
-        let states = [State::Starting, State::Running, State::Exited(3), State::Killed(9)];
+    fn requests_and_statuses_are_parsed_as_written_and_fit_into_a_line() {
+        let lease = Duration::new(3_599, 999_999_999);
         let faults =
-            [None, Some(ProcessFault::Paused), Some(ProcessFault::Ended), Some(ProcessFault::Killed)];
-        for (place, (state, suspension)) in states.into_iter().zip(faults).enumerate() {
-            let paused = place == 1;
-            let pid = (place > 0).then_some(7);
-            let status = Status { state, pid, paused, suspension, left: lease, restarts: 2, upgrade: 7 };
-            assert_eq!(status.to_string().parse(), Ok(status));
+            ProcessFault::ALL.into_iter().chain([TORN, ProcessFault::Interrupted { after_ms: u64::MAX }]);
+        let requests = faults.map(|fault| Request::Suspend { fault, lease });
+        for request in requests.chain([Request::Free, Request::Status]) {
+            let line = to_line(&request);
+            assert!(Request::from_line(&line) == Ok(request) && line.len() <= MAX_LINE, "{request:?}");
+        }
+        let states = [State::Starting, State::Running, State::Killed(9), State::Exited(i32::MIN)];
+        let faults = [None, Some(ProcessFault::Paused), Some(ProcessFault::Killed), Some(TORN)];
+        for (index, (state, suspension)) in states.into_iter().zip(faults).enumerate() {
+            let (paused, pid) = (index == 1, (index > 0).then_some(u32::MAX));
+            let status =
+                Status { state, pid, paused, suspension, left: lease, restarts: u32::MAX, upgrade: u64::MAX };
+            let line = to_line(&Answer::Ok(status));
+            assert!(Status::from_line(&line).unwrap() == status && line.len() <= MAX_LINE, "{status:?}");
         }
     }
 
     #[test]
-    fn malformed_lines_are_refused_with_a_hint() {
-        let error = |line: &str| line.parse::<Request>().unwrap_err().to_string();
-        for line in ["", "hold", "hold kill", "free now", " status", "GET / HTTP/1.1"] {
-            assert!(error(line).starts_with("use `hold kill|pause|restart|fail LEASE_MS`"), "{line:?}");
+    fn malformed_lines_and_leases_out_of_range_are_refused() {
+        for line in ["", r#"{"Suspend":{"fault":"killed"}}"#, r#""Free" now"#, "GET / HTTP/1.1"] {
+            assert!(
+                Request::from_line(line.as_bytes()).unwrap_err().starts_with("malformed request"),
+                "{line}"
+            );
         }
-        assert_eq!(
-            error("hold maim 5"),
-            "unknown hold \"maim\": use kill, pause, restart, fail, may-exit or power-off"
-        );
-        for lease in ["0", "-1", "3600001", "1e3", "99999999999999999999"] {
-            assert_eq!(error(&format!("hold kill {lease}")), "a lease must be 1 to 3600000 milliseconds");
+        for lease in [Duration::ZERO, MAX_LEASE + Duration::from_millis(1), Duration::MAX] {
+            let line = to_line(&Request::Suspend { fault: ProcessFault::Killed, lease });
+            assert_eq!(Request::from_line(&line).unwrap_err(), "a lease must be 1 to 3600000 milliseconds");
         }
-        for line in ["", "state=running", "error it is ending"] {
-            line.parse::<Status>().unwrap_err();
+        for line in ["", r#"{"Ok":{"state":"Running"}}"#, r#"{"Err":"it is ending"}"#] {
+            Status::from_line(line.as_bytes()).unwrap_err();
         }
     }
 }

@@ -9,7 +9,8 @@ use std::{
     time::Duration,
 };
 
-use crate::frame;
+use netsplit_interposer::frame;
+use serde_bytes::{ByteBuf, Bytes};
 
 /// A patched file, or a message for the user about why the edits do not fit the file.
 pub type Patched = Result<Vec<u8>, String>;
@@ -26,9 +27,6 @@ const MAX_MESSAGE_BYTES: usize = 4 * MAX_FILE_BYTES;
 const CONNECT_ATTEMPTS: u32 = 1_200;
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
 const ANSWER_LIMIT: Duration = Duration::from_mins(2);
-
-const DATA: u8 = b'd';
-const ERROR: u8 = b'e';
 
 /// The [`Patcher`] of a launcher in a pod.
 pub fn ask(edits: &[u8], file: &[u8]) -> io::Result<Patched> {
@@ -51,20 +49,15 @@ fn connect(socket: &Path) -> io::Result<UnixStream> {
 fn exchange(mut patcher: UnixStream, edits: &[u8], file: &[u8]) -> io::Result<Patched> {
     patcher.set_read_timeout(Some(ANSWER_LIMIT))?;
     patcher.set_write_timeout(Some(ANSWER_LIMIT))?;
-    patcher.write_all(&frame::encode(DATA, edits))?;
-    patcher.write_all(&frame::encode(DATA, file))?;
-    let (kind, body) = frame::read(patcher, MAX_MESSAGE_BYTES)?;
-    Ok(if kind == DATA { Ok(body) } else { Err(String::from_utf8_lossy(&body).into_owned()) })
+    patcher.write_all(&frame::encode(&[edits, file].map(Bytes::new)))?;
+    let patched: Result<ByteBuf, String> = frame::read(patcher, MAX_MESSAGE_BYTES)?;
+    Ok(patched.map(ByteBuf::into_vec))
 }
 
 /// Answers the request of one connection.
 pub fn answer(mut launcher: UnixStream, apply: fn(&[u8], &[u8]) -> Patched) -> io::Result<()> {
-    let (_, edits) = frame::read(&launcher, MAX_MESSAGE_BYTES)?;
-    let (_, file) = frame::read(&launcher, MAX_MESSAGE_BYTES)?;
-    launcher.write_all(&match apply(&edits, &file) {
-        Ok(patched) => frame::encode(DATA, &patched),
-        Err(why) => frame::encode(ERROR, why.as_bytes()),
-    })
+    let [edits, file]: [ByteBuf; 2] = frame::read(&launcher, MAX_MESSAGE_BYTES)?;
+    launcher.write_all(&frame::encode(&apply(&edits, &file).map(ByteBuf::from)))
 }
 
 #[cfg(test)]

@@ -1,29 +1,32 @@
 //! The two files through which a backend and a node's launcher communicate. One lists the suspensions of
-//! single processes, and the other the states of all processes. Each file has one line per process, and is
-//! replaced atomically.
+//! single processes, and the other the states of all processes. Each is replaced atomically.
+//!
+//! The format of the states must not change. The operator also reads it from the pods of an earlier release, and a
+//! node with sidecars is not ready without it.
 
 use std::{
     fs,
     io::{self, ErrorKind, Read as _, Write as _},
     os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
     path::Path,
-    time::{Duration, SystemTime},
+    time::SystemTime,
 };
 
 use nix::fcntl::OFlag;
+use serde::{Deserialize, Serialize};
 
 use crate::ProcessFault;
 
 /// The environment variable that gives a launcher the folder with these files.
 pub const FOLDER_VARIABLE: &str = "NETSPLIT_PROCESSES";
-const SUSPENSIONS: &str = "holds";
+const SUSPENSIONS: &str = "suspensions.json";
 const STATES: &str = "processes";
 const ESCAPES: [(&str, &str); 4] = [("%", "%25"), (" ", "%20"), ("\n", "%0A"), ("\r", "%0D")];
 /// The maximum number of bytes read from a file. The largest file is that of the [exits](crate::exits).
 pub(crate) const MAX_BYTES: u64 = 64 << 10;
 
 /// The suspension of one process by a fault. The launcher ends it when its lease has expired.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Suspension {
     pub process: String,
     /// The fault, which is `Paused`, `Ended` or `Killed`.
@@ -63,21 +66,12 @@ pub struct Started {
 }
 
 pub fn write_suspensions(folder: &Path, suspensions: &[Suspension]) -> io::Result<()> {
-    let line = |suspension: &Suspension| {
-        let until_ms =
-            suspension.until.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_millis();
-        format!("{} {} {until_ms}\n", suspension.process, suspension.fault.word())
-    };
-    replace(folder, SUSPENSIONS, &suspensions.iter().map(line).collect::<String>())
+    replace(folder, SUSPENSIONS, &serde_json::to_string(suspensions)?)
 }
 
+/// A missing or malformed file suspends nothing, so that it cannot end the node. The fault is then not proven.
 pub(crate) fn read_suspensions(folder: &Path) -> io::Result<Vec<Suspension>> {
-    let parse = |line: &str| {
-        let [process, fault, until_ms] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
-        let until = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(until_ms.parse().ok()?))?;
-        Some(Suspension { process: process.to_owned(), fault: ProcessFault::from_word(fault)?, until })
-    };
-    Ok(read(folder, SUSPENSIONS)?.lines().filter_map(parse).collect())
+    Ok(serde_json::from_slice(&read_bytes(folder, SUSPENSIONS)?).unwrap_or_default())
 }
 
 /// Writes the states of the processes. The first line is the launcher's process id, because the file outlives
@@ -155,7 +149,7 @@ pub fn replace(folder: &Path, name: &str, text: &str) -> io::Result<()> {
     replace_bytes(folder, name, text.as_bytes())
 }
 
-pub(crate) fn replace_bytes(folder: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+pub fn replace_bytes(folder: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     if read_bytes(folder, name).is_ok_and(|there| there == bytes) {
         return Ok(());
     }

@@ -1,5 +1,9 @@
-//! The encoding of launch files, upgrades, scripts and exits. Each record consists of a word, a space, a
-//! length, a line feed, and that many bytes.
+//! The encoding of the files that outlast a release: launch files, joins, patched files, upgrades and exits. Each
+//! record consists of a word, a space, a length, a line feed, and that many bytes.
+//!
+//! These formats must not change. Node folders and volumes have such files, and so have the pods of an earlier release,
+//! which keep running after `helm upgrade`. When such a pod restarts its container, it reads the launch file and the
+//! upgrade that the new operator has written. A changed launch file would also replace every pod.
 
 pub(crate) fn push(all: &mut Vec<u8>, word: &str, bytes: &[u8]) {
     all.extend_from_slice(format!("{word} {}\n", bytes.len()).as_bytes());

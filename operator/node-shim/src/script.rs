@@ -5,22 +5,18 @@
 
 use std::io::{self, Read};
 
-use crate::{frame, records};
+use netsplit_interposer::frame;
+use serde::{Deserialize, Serialize};
 
 /// The socket in a shim's folder at which the shim starts a subreaper for each connection.
 pub const SOCKET: &str = "scripts.sock";
-/// The maximum length of an event.
-pub const MAX_EVENT_BYTES: usize = 64 << 10;
+/// The maximum length of the output in one event.
+pub(crate) const MAX_OUTPUT_BYTES: usize = 64 << 10;
+/// The maximum length of an event, which leaves room for its kind and the length of its output.
+pub const MAX_EVENT_BYTES: usize = MAX_OUTPUT_BYTES + 8;
 const MAX_SCRIPT_BYTES: usize = 4 << 20;
 
-const SCRIPT: u8 = b'r';
-const STARTED: u8 = b's';
-const OUTPUT: u8 = b'o';
-const EXITED: u8 = b'x';
-const NOT_RUN: u8 = b'n';
-const FINISHED: u8 = b'f';
-
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Script {
     /// The program and its arguments.
     pub words: Vec<String>,
@@ -30,30 +26,11 @@ pub struct Script {
 
 impl Script {
     pub fn encode(&self) -> Vec<u8> {
-        let mut all = Vec::new();
-        self.words.iter().for_each(|word| records::push(&mut all, "word", word.as_bytes()));
-        for (name, value) in &self.environment {
-            records::push(&mut all, "variable", format!("{name}={value}").as_bytes());
-        }
-        frame::encode(SCRIPT, &all)
+        frame::encode(self)
     }
 
     pub(crate) fn read(from: impl Read) -> io::Result<Self> {
-        let (kind, body) = frame::read(from, MAX_SCRIPT_BYTES)?;
-        Self::decode(&body).filter(|_| kind == SCRIPT).ok_or_else(|| io::ErrorKind::InvalidData.into())
-    }
-
-    fn decode(body: &[u8]) -> Option<Self> {
-        let mut script = Self::default();
-        for (word, bytes) in records::split(body)? {
-            let text = str::from_utf8(bytes).ok()?;
-            match word {
-                "word" => script.words.push(text.to_owned()),
-                "variable" => script.environment.push(records::variable(bytes)?),
-                _ => return None,
-            }
-        }
-        Some(script)
+        frame::read(from, MAX_SCRIPT_BYTES)
     }
 
     /// Replaces `$(NAME)` in the words for each of the script's own variables. Any other `$(...)` is left for
@@ -67,40 +44,17 @@ impl Script {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
     Started,
     /// The next bytes of the standard output and standard error. The last ones may follow the exit.
-    Output(Vec<u8>),
+    Output(#[serde(with = "serde_bytes")] Vec<u8>),
     /// The script has exited with this code, which is 128 plus the number of the signal if one killed it.
     Exited(i32),
     /// The script did not start, or was not allowed to finish. The text says why.
     NotRun(String),
     /// All processes of the script are gone, and the output is complete.
     Finished,
-}
-
-impl Event {
-    pub fn encode(&self) -> Vec<u8> {
-        match self {
-            Self::Started => frame::encode(STARTED, &[]),
-            Self::Output(bytes) => frame::encode(OUTPUT, bytes),
-            Self::Exited(code) => frame::encode(EXITED, &code.to_be_bytes()),
-            Self::NotRun(why) => frame::encode(NOT_RUN, why.as_bytes()),
-            Self::Finished => frame::encode(FINISHED, &[]),
-        }
-    }
-
-    pub fn decode(kind: u8, body: Vec<u8>) -> Option<Self> {
-        match kind {
-            STARTED => Some(Self::Started),
-            OUTPUT => Some(Self::Output(body)),
-            EXITED => Some(Self::Exited(i32::from_be_bytes(body.try_into().ok()?))),
-            NOT_RUN => String::from_utf8(body).ok().map(Self::NotRun),
-            FINISHED => Some(Self::Finished),
-            _ => None,
-        }
-    }
 }
 
 #[cfg(test)]
@@ -116,5 +70,11 @@ mod tests {
         assert_eq!(Script::read(&script.encode()[..]).unwrap(), script);
         script.expand();
         assert_eq!(script.words, ["b= c/b= c", "", "word 3\n$(date) $A"]);
+    }
+
+    #[test]
+    fn the_longest_output_fits_into_an_event() {
+        let event = Event::Output(vec![u8::MAX; MAX_OUTPUT_BYTES]);
+        assert_eq!(frame::read::<Event>(&frame::encode(&event)[..], MAX_EVENT_BYTES).unwrap(), event);
     }
 }

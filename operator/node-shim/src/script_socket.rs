@@ -9,6 +9,7 @@ use std::{
     path::Path,
 };
 
+use netsplit_interposer::frame;
 use netsplit_node_shim::script::{Event, SOCKET};
 use nix::{
     sys::signal::{Signal, kill},
@@ -43,7 +44,7 @@ impl ScriptSocket {
             match self.start(program, &client) {
                 Ok(pid) => self.subreapers.push(pid),
                 // The send buffer is empty, so this cannot block. It fails only if the client is gone.
-                Err(why) => drop(client.write_all(&Event::NotRun(why).encode())),
+                Err(why) => drop(client.write_all(&frame::encode(&Event::NotRun(why)))),
             }
         }
     }

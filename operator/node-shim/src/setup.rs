@@ -4,50 +4,56 @@
 //! succeeded. The commands' output goes only to this container's log.
 
 use std::{
-    ffi::OsStr,
     io::{self, Write as _},
-    os::unix::{ffi::OsStrExt as _, net::UnixStream},
-    path::Path,
+    os::unix::net::UnixStream,
+    path::{Path, PathBuf},
     process::Stdio,
     thread,
 };
 
-use crate::{
-    frame,
-    launch::{Launch, not_started},
-};
+use netsplit_interposer::frame;
+use serde::{Deserialize, Serialize};
+
+use crate::{command_line::CommandLine, launch::not_started, sockets};
 
 /// The flag that makes the shim's program call [`serve`]. The path of the socket follows it.
 pub const FLAG: &str = "--setup";
 /// The flag with which the shim exits at once, in a container that exists only to have its image pulled.
 pub const EXIT_FLAG: &str = "--exit";
-/// The kinds of the two messages of a request.
-const FOLDER: u8 = b'f';
-const COMMAND: u8 = b'c';
 /// The maximum size of a message, which is more than Linux allows for a command and its environment.
 pub(crate) const MAX_BYTES: usize = 8 << 20;
 
+#[derive(Serialize, Deserialize)]
+struct Request {
+    #[serde(with = "frame::path")]
+    folder: PathBuf,
+    words: Vec<String>,
+    environment: Vec<(String, String)>,
+}
+
 /// Encodes the request to run a command in an absolute folder.
 pub fn request(folder: &Path, words: &[String], environment: &[(String, String)]) -> Vec<u8> {
-    let launch = Launch { command: words.to_vec(), environment: environment.to_vec(), ..Launch::default() };
-    [frame::encode(FOLDER, folder.as_os_str().as_bytes()), frame::encode(COMMAND, &launch.encode())].concat()
+    frame::encode(&Request {
+        folder: folder.to_owned(),
+        words: words.to_vec(),
+        environment: environment.to_vec(),
+    })
 }
 
 /// Serves one connection, and returns when it closes, even if a command is still running.
 pub fn serve(socket: &Path) -> io::Result<()> {
-    serve_connection(&frame::listen(socket)?.accept()?.0)
+    serve_connection(&sockets::listen(socket)?.accept()?.0)
 }
 
 fn serve_connection(stream: &UnixStream) -> io::Result<()> {
     loop {
-        let folder = match read(stream, FOLDER) {
+        let request: Request = match frame::read(stream, MAX_BYTES) {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
-            folder => folder?,
+            request => request?,
         };
-        let launch = Launch::decode(&read(stream, COMMAND)?).ok_or(io::ErrorKind::InvalidData)?;
         let mut replies = stream.try_clone()?;
         thread::Builder::new().spawn(move || {
-            let why = run(&launch, Path::new(OsStr::from_bytes(&folder))).err().unwrap_or_default();
+            let why = run(&request).err().unwrap_or_default();
             if let Err(error) = replies.write_all((why.replace('\n', " ") + "\n").as_bytes()) {
                 eprintln!("netsplit: cannot report the end of a command: {error}");
             }
@@ -55,14 +61,11 @@ fn serve_connection(stream: &UnixStream) -> io::Result<()> {
     }
 }
 
-fn read(stream: &UnixStream, expected: u8) -> io::Result<Vec<u8>> {
-    let (kind, body) = frame::read(stream, MAX_BYTES)?;
-    if kind == expected { Ok(body) } else { Err(io::ErrorKind::InvalidData.into()) }
-}
-
-fn run(launch: &Launch, folder: &Path) -> Result<(), String> {
-    let status = launch.command_of(&launch.command, folder)?.stdin(Stdio::null()).status();
-    let status = status.map_err(|error| not_started(&launch.command[0], &error).message)?;
+fn run(Request { folder, words, environment }: &Request) -> Result<(), String> {
+    let mut command =
+        CommandLine::in_folder(words, environment, folder).build().map_err(|error| error.message)?;
+    let status =
+        command.stdin(Stdio::null()).status().map_err(|error| not_started(&words[0], &error).message)?;
     match status.code() {
         Some(0) => Ok(()),
         Some(code) => Err(format!("exit code {code}")),

@@ -10,7 +10,7 @@ use std::{
     path::Path,
 };
 
-use netsplit_node_shim::{MAX_LINE, Request, Status, frame};
+use netsplit_node_shim::{Answer, MAX_LINE, Request, Status, sockets, to_line};
 
 use super::Failure;
 
@@ -33,7 +33,7 @@ struct Client {
 
 /// Listens at this path without blocking, and replaces the socket file of an earlier shim.
 pub(super) fn listen(path: &Path) -> Result<UnixListener, Failure> {
-    frame::listen(path).and_then(|listener| listener.set_nonblocking(true).map(|()| listener)).map_err(
+    sockets::listen(path).and_then(|listener| listener.set_nonblocking(true).map(|()| listener)).map_err(
         |error| Failure::new(Failure::SYSTEM, format!("cannot listen at {}: {error}", path.display())),
     )
 }
@@ -91,12 +91,12 @@ impl Client {
         self.unfinished.extend(&buffer[..read]);
         while let Some(end) = self.unfinished.iter().position(|byte| *byte == b'\n') {
             let line: Vec<u8> = self.unfinished.drain(..=end).collect();
-            let answer = match String::from_utf8_lossy(&line[..end]).parse() {
-                Ok(request) => format!("{}\n", handle(request)?),
-                Err(why) => format!("error {why}\n"),
+            let answer: Answer = match Request::from_line(&line) {
+                Ok(request) => Ok(handle(request)?),
+                Err(why) => Err(why),
             };
             // If the write fails, the client has left so many answers unread that the send buffer is full.
-            if self.stream.write_all(answer.as_bytes()).is_err() {
+            if self.stream.write_all(&to_line(&answer)).is_err() {
                 return Ok(false);
             }
         }

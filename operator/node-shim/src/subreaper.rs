@@ -19,7 +19,7 @@ use std::{
     time::Instant,
 };
 
-use netsplit_interposer::Client;
+use netsplit_interposer::{Client, frame};
 use nix::{
     errno::Errno,
     libc::SIGKILL,
@@ -40,7 +40,7 @@ use crate::{
     launch::{self, Launch, MAIN_PROCESS},
     launcher::TICK,
     member, reaper,
-    script::{Event, MAX_EVENT_BYTES, Script},
+    script::{Event, MAX_OUTPUT_BYTES, Script},
     upgrade::{self, Upgrade},
 };
 
@@ -61,21 +61,21 @@ pub fn run(arguments: &[String]) -> io::Result<()> {
     prctl::set_child_subreaper(true)?;
     let mut command = match command(Script::read(&client)?, arguments) {
         Ok(command) => command,
-        Err(why) => return client.write_all(&Event::NotRun(why).encode()),
+        Err(why) => return client.write_all(&frame::encode(&Event::NotRun(why))),
     };
     // The command keeps the pipe's writing end, so the pipe is ready only if there is output.
     let output = member::capture_output(&mut command)?;
     member::tie_to_parent(&mut command);
     let listener = interposition::own_listener().filter(|_| !arguments.is_empty());
     if let Some(Err(error)) = listener.as_ref().map(|listener| attach(listener, &mut command)) {
-        return client.write_all(&Event::NotRun(error.to_string()).encode());
+        return client.write_all(&frame::encode(&Event::NotRun(error.to_string())));
     }
     let earlier_kills = kernel::out_of_memory_kills().filter(|_| !arguments.is_empty());
     let script = match command.stdin(Stdio::null()).process_group(0).spawn() {
         Ok(child) => Pid::from_raw(child.id().cast_signed()),
         Err(error) => {
             let error = launch::not_started(&command.get_program().to_string_lossy(), &error);
-            return client.write_all(&Event::NotRun(error.message).encode());
+            return client.write_all(&frame::encode(&Event::NotRun(error.message)));
         }
     };
     let mut subreaper = Subreaper { client, signals, script, output, earlier_kills, listener };
@@ -144,7 +144,7 @@ struct Subreaper {
 
 impl Subreaper {
     fn send(&mut self, event: &Event) -> io::Result<()> {
-        self.client.write_all(&event.encode())
+        self.client.write_all(&frame::encode(event))
     }
 
     /// Relays the output until the script has exited or has to be killed, and returns the event for that.
@@ -186,7 +186,7 @@ impl Subreaper {
     }
 
     fn relay_output(&mut self) -> io::Result<()> {
-        let mut buffer = vec![0; MAX_EVENT_BYTES];
+        let mut buffer = vec![0; MAX_OUTPUT_BYTES];
         for _ in 0..MAX_RELAYED_EVENTS {
             match self.output.read(&mut buffer) {
                 Ok(count) => self.send(&Event::Output(buffer[..count].to_vec()))?,

@@ -22,6 +22,7 @@ use netsplit_node_shim::{
     ProcessFault, Request, State, Status,
     launch::{Launch, Sidecar},
     script::{self, Script},
+    to_line,
 };
 use nix::{
     sys::{
@@ -85,8 +86,8 @@ impl Fixture {
 
     fn send(&self, request: Request) -> Status {
         let mut stream = self.connect();
-        writeln!(stream.get_mut(), "{request}").unwrap();
-        line(&mut stream).parse().unwrap()
+        stream.get_mut().write_all(&to_line(&request)).unwrap();
+        answer(&mut stream).unwrap()
     }
 
     fn suspend(&self, fault: ProcessFault, lease: Duration) -> Status {
@@ -126,10 +127,10 @@ impl Drop for Fixture {
     }
 }
 
-fn line(stream: &mut BufReader<UnixStream>) -> String {
+fn answer(stream: &mut BufReader<UnixStream>) -> std::io::Result<Status> {
     let mut line = String::new();
     stream.read_line(&mut line).unwrap();
-    line.trim_end().to_owned()
+    Status::from_line(line.as_bytes())
 }
 
 fn until<T>(what: &str, found: impl FnMut() -> Option<T>) -> T {
@@ -327,14 +328,14 @@ fn a_launcher_exits_with_127_only_if_a_program_is_missing() {
 fn malformed_requests_and_idle_clients_do_not_disturb_others() {
     let fixture = Fixture::started(&graceful());
     let mut garbage = fixture.connect();
-    garbage.get_mut().write_all(b"\xff\x00\nhold kill\nfree").unwrap();
-    assert!(line(&mut garbage).starts_with("error use `hold"));
-    assert!(line(&mut garbage).starts_with("error use `hold"));
+    garbage.get_mut().write_all(b"\xff\x00\n{\"Suspend\":{}}\n\"Free\"").unwrap();
+    assert!(answer(&mut garbage).unwrap_err().to_string().starts_with("malformed request"));
+    assert!(answer(&mut garbage).unwrap_err().to_string().starts_with("malformed request"));
     // The third line has not ended yet, and other requests are answered meanwhile.
     fixture.suspend(ProcessFault::Paused, LONG);
     fixture.until("it is stopped", |status| status.paused);
     garbage.get_mut().write_all(b"\n").unwrap();
-    assert!(line(&mut garbage).starts_with("state=running"));
+    assert_eq!(answer(&mut garbage).unwrap().state, State::Running);
     fixture.until("it goes on", |status| !status.paused);
 
     // A client whose line is too long is disconnected.

@@ -97,7 +97,6 @@ pub struct NodeStatus {
     /// Whether the kernel reports the node's process as stopped, by a fault or by another program.
     pub paused: bool,
     /// The fault with which [`Backend::apply`] has suspended the node, if any.
-    #[serde(rename = "held", default, with = "crate::serde_fault::option")]
     pub suspension: Option<ProcessFault>,
     #[serde(default)]
     pub runs: Runs,
@@ -108,7 +107,6 @@ pub struct NodeStatus {
 #[serde(rename_all = "camelCase")]
 pub struct NodeSuspension {
     pub node: String,
-    #[serde(rename = "hold", with = "crate::serde_fault::ProcessFaultDef")]
     pub fault: ProcessFault,
 }
 

@@ -23,7 +23,6 @@ mod doctor;
 mod refusal;
 pub mod rpc;
 mod script_tail;
-mod serde_fault;
 mod settings;
 mod software;
 pub mod subreaper;

@@ -174,7 +174,6 @@ pub struct ProcessStatus {
     pub runs: bool,
     /// Whether the kernel reports the process as stopped.
     pub paused: bool,
-    #[serde(rename = "held", default, with = "crate::serde_fault::option")]
     pub suspension: Option<ProcessFault>,
     /// Whether the process's suspension ended because its lease expired.
     pub has_lapsed: bool,

@@ -2,10 +2,8 @@
 
 use std::{io, time::Duration};
 
-use netsplit_node_shim::{
-    frame,
-    script::{Event, MAX_EVENT_BYTES},
-};
+use netsplit_interposer::frame;
+use netsplit_node_shim::script::{Event, MAX_EVENT_BYTES};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::UnixStream,
@@ -104,7 +102,7 @@ impl Client<'_> {
     /// Passes output to the sink, and returns the next other event. It can be cancelled without losing any.
     async fn next(&mut self) -> io::Result<Option<Event>> {
         loop {
-            match self.decode()? {
+            match frame::take(&mut self.received, MAX_EVENT_BYTES)? {
                 Some(Event::Output(bytes)) => self.sink.wrote(&bytes),
                 Some(event) => return Ok(Some(event)),
                 None => {
@@ -114,15 +112,6 @@ impl Client<'_> {
                 }
             }
         }
-    }
-
-    fn decode(&mut self) -> io::Result<Option<Event>> {
-        let Some((header, rest)) = self.received.split_first_chunk() else { return Ok(None) };
-        let (kind, length) = frame::decode_header(*header, MAX_EVENT_BYTES)?;
-        let Some(body) = rest.get(..length) else { return Ok(None) };
-        let event = Event::decode(kind, body.to_vec()).ok_or(io::ErrorKind::InvalidData)?;
-        self.received.drain(..frame::HEADER_BYTES + length);
-        Ok(Some(event))
     }
 }
 
@@ -137,7 +126,7 @@ mod tests {
         let events = [Event::Started, Event::Exited(0), output, Event::Finished];
         for count in 0..=events.len() {
             let (ours, mut theirs) = UnixStream::pair().unwrap();
-            let bytes: Vec<u8> = events[..count].iter().flat_map(Event::encode).collect();
+            let bytes: Vec<u8> = events[..count].iter().flat_map(frame::encode).collect();
             theirs.write_all(&bytes).await.unwrap();
             theirs.shutdown().await.unwrap();
             let tail = ScriptTail::default();

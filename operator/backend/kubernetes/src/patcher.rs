@@ -6,14 +6,14 @@
 use std::{convert::Infallible, io, path::Path};
 
 use k8s_openapi::api::core::v1::ContainerStateTerminated;
-use netsplit_node_shim::{frame, launch_error::LaunchError, patcher};
+use netsplit_node_shim::{launch_error::LaunchError, patcher, sockets};
 
 /// The hidden subcommand of `netsplit` that must call [`serve`].
 pub const COMMAND: &str = "__patcher";
 
 /// Answers launchers at a socket in this folder, one at a time. It returns only on an error.
 pub fn serve(folder: &Path) -> io::Result<Infallible> {
-    let listener = frame::listen(&folder.join(patcher::SOCKET))?;
+    let listener = sockets::listen(&folder.join(patcher::SOCKET))?;
     loop {
         let (launcher, _) = listener.accept()?;
         if let Err(error) = patcher::answer(launcher, netsplit_patch::apply_encoded) {

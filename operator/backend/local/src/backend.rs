@@ -48,7 +48,7 @@ use super::{
     settings::{AllSettings, Recipient},
     software::Software,
     uplink::{self, Uplink},
-    wire::{Hello, Interposed, NodeSpec, Opening, Request, Response, Startup},
+    wire::{Hello, NodeSpec, Opening, Request, Response, Startup},
 };
 
 /// How long the sandbox may take to enter its namespaces.
@@ -222,7 +222,6 @@ impl LocalBackend {
         let sidecars = launch.iter().flat_map(|launch| &launch.sidecars).map(|sidecar| &sidecar.command);
         let commands = [own].into_iter().chain(sidecars).cloned().collect();
         let names = launch.iter().flat_map(|launch| &launch.sidecars).map(|sidecar| sidecar.name.clone());
-        let interposed = artifacts.interposition.map(Interposed);
         let images = match (&self.containers, &launch) {
             (Some(containers), Some(launch)) => containers.place(name, launch)?,
             (Some(_), None) => {
@@ -255,7 +254,7 @@ impl LocalBackend {
                 upgrade,
                 containers,
                 shutdown_limit,
-                interposed,
+                interposed: artifacts.interposition,
             },
         })
     }
@@ -529,7 +528,7 @@ impl Backend for LocalBackend {
         lease: Duration,
     ) -> Result<(), BackendError> {
         orders.iter().try_for_each(|(node, orders)| {
-            write_orders(&self.directory(node)?.join(RECORDS), &orders.to_string(), lease)
+            write_orders(&self.directory(node)?.join(RECORDS), orders, lease)
                 .map_err(io_error(format!("write the crash points of {node}")))
         })
     }

@@ -254,7 +254,7 @@ impl Software {
             }
             if placed.is_interposed {
                 match interposition::read_evidence(&placed.directory.join(RECORDS)) {
-                    Ok(text) => status.runs.interposed = Evidence::decode(&text),
+                    Ok(bytes) => status.runs.interposed = Evidence::decode(&bytes),
                     Err(error) => tracing::debug!(node = status.name, %error, "cannot read the evidence"),
                 }
             }

@@ -4,7 +4,6 @@ use std::{net::IpAddr, path::PathBuf, time::Duration};
 
 use netsplit_backend::{
     Check, ExecExit, Interposition, NodeSignal, NodeStatus, NodeSuspension, Refusal, Upgrade,
-    interposer::{model::NameRules, protocol::Features},
 };
 use netsplit_links::{Cut, CutEvidence, Family, PeerPorts, emulator::LinksEvidence, shape::LinkUpdate};
 use serde::{Deserialize, Serialize};
@@ -73,35 +72,7 @@ pub(super) struct Startup {
     pub(super) containers: Containers,
     /// How long a launcher may take to shut the node down.
     pub(super) shutdown_limit: Duration,
-    pub(super) interposed: Option<Interposed>,
-}
-
-/// Serializes an [`Interposition`], whose crate must not depend on serde.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Interposed(#[serde(with = "InterpositionDef")] pub(super) Interposition);
-
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "Interposition")]
-struct InterpositionDef {
-    #[serde(with = "FeaturesDef")]
-    features: Features,
-    #[serde(with = "NameRulesDef")]
-    names: NameRules,
-    first_start: bool,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "Features")]
-struct FeaturesDef {
-    disk: bool,
-    clock: bool,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "NameRules")]
-enum NameRulesDef {
-    Journal,
-    Strict,
+    pub(super) interposed: Option<Interposition>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -140,7 +111,6 @@ pub(super) enum Request {
         update: LinkUpdate,
     },
     SetNodes {
-        #[serde(rename = "holds")]
         suspensions: Vec<NodeSuspension>,
         lease: Duration,
         grace: Duration,

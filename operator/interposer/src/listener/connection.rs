@@ -14,6 +14,7 @@ use nix::{
 };
 
 use super::Node;
+use crate::{frame, protocol::Answer};
 
 const MAX_REQUEST: usize = 256;
 
@@ -69,14 +70,10 @@ impl Connection {
             return Ok(true);
         }
         self.input.extend(&buffer[..count]);
-        while let Some(end) = self.input.iter().position(|byte| *byte == b'\n') {
-            let request = String::from_utf8_lossy(&self.input[..end]).parse();
-            self.input.drain(..=end);
-            match request.and_then(|request| node.answer(request)) {
-                Ok(status) => writeln!(self.output, "{status}")?,
-                Err(error) => writeln!(self.output, "error {error}\n")?,
-            }
+        while let Some(request) = frame::take(&mut self.input, MAX_REQUEST)? {
+            let answer: Answer = node.answer(request).map_err(|error| error.to_string());
+            self.output.extend(frame::encode(&answer));
         }
-        Ok(count > 0 && self.input.len() <= MAX_REQUEST)
+        Ok(count > 0)
     }
 }

@@ -218,6 +218,7 @@ impl Node {
     }
 
     fn answer(&mut self, request: Request) -> io::Result<Status> {
+        request.check()?;
         let mut status = Status { attached: self.filters.len(), ..Status::default() };
         // Before a power loss, each listener gets a request, and so informs the others in time.
         self.disk.iter_mut().for_each(|disk| disk.tracker.look_for_visitors());

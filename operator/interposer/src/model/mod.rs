@@ -21,6 +21,8 @@ use std::{
     time::Duration,
 };
 
+use serde::{Deserialize, Serialize};
+
 pub use self::file::{Contents, PAGE, Restore};
 use self::{failed::FailedSyncs, file::DirtyFile};
 
@@ -37,7 +39,7 @@ pub struct FileId {
     pub inode: u64,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NameRules {
     /// Any sync makes the whole journal durable.
     #[default]

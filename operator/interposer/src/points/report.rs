@@ -1,29 +1,27 @@
-//! What a listener reports about crash points, as lines of its [`Status`](crate::protocol::Status).
+//! What a listener reports about crash points, as a part of its [`Status`](crate::protocol::Status).
 
-use std::{fmt, io};
+use serde::{Deserialize, Serialize};
 
-use super::{CallKind, Phase, words};
-use crate::protocol::{escape, parse, unescape_text};
+use super::{CallKind, Phase};
 
-words! {
-    /// How far a point has come. A node with several listeners is at the lowest of their stages.
-    Stage {
-        /// The point is for a first start, but the node had changed its folder already.
-        Late = "late",
-        /// The lease has ended, so that calls were missed or released.
-        Lapsed = "lapsed",
-        Counting = "counting",
-        /// The call has come. It waits, as does every later change by the point's processes.
-        Held = "held",
-        /// Those processes are gone, and have changed nothing since the call.
-        Crashed = "crashed",
-        /// The counting is over, and the call has not come.
-        Closed = "closed",
-    }
+/// How far a point has come. A node with several listeners is at the lowest of their stages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Stage {
+    /// The point is for a first start, but the node had changed its folder already.
+    Late,
+    /// The lease has ended, so that calls were missed or released.
+    Lapsed,
+    Counting,
+    /// The call has come. It waits, as does every later change by the point's processes.
+    Held,
+    /// Those processes are gone, and have changed nothing since the call.
+    Crashed,
+    /// The counting is over, and the call has not come.
+    Closed,
 }
 
 /// A call that changes the node's folder. Its paths are relative to that folder.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct DiskCall {
     /// The name of the node's own process, or of a sidecar.
     pub process: String,
@@ -33,13 +31,13 @@ pub struct DiskCall {
     pub to: Option<String>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tally {
     pub call: DiskCall,
     pub count: u64,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PointReport {
     pub id: u64,
     pub stage: Stage,
@@ -52,7 +50,7 @@ pub struct PointReport {
     pub similar: Vec<Tally>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reports {
     pub points: Vec<PointReport>,
     /// The calls of a [`Survey`](super::Survey), with patterns as their paths.
@@ -74,68 +72,6 @@ impl Reports {
         }
         self.survey.extend(other.survey);
         self.unlisted += other.unlisted;
-    }
-
-    /// Adds the words of one line, and returns `false` if they are unknown.
-    pub(crate) fn read_line(&mut self, words: &[&str]) -> io::Result<bool> {
-        match (words, self.points.last_mut()) {
-            (["point", id, stage, calls], _) => self.points.push(PointReport {
-                id: parse(id)?,
-                stage: parse(stage)?,
-                calls: parse(calls)?,
-                held: None,
-                earlier: Vec::new(),
-                similar: Vec::new(),
-            }),
-            (&["held", process, kind, path, to], Some(point)) => {
-                point.held = Some(read_call([process, kind, path, to])?);
-            }
-            (&[list @ ("earlier" | "similar"), count, process, kind, path, to], Some(point)) => {
-                let list = if list == "earlier" { &mut point.earlier } else { &mut point.similar };
-                list.push(Tally { call: read_call([process, kind, path, to])?, count: parse(count)? });
-            }
-            (&["seen", phase, count, process, kind, path, to], _) => {
-                let tally = Tally { call: read_call([process, kind, path, to])?, count: parse(count)? };
-                self.survey.push((parse(phase)?, tally));
-            }
-            (["unlisted", count], _) => self.unlisted = parse(count)?,
-            _ => return Ok(false),
-        }
-        Ok(true)
-    }
-}
-
-fn read_call([process, kind, path, to]: [&str; 4]) -> io::Result<DiskCall> {
-    Ok(DiskCall {
-        process: unescape_text(process)?,
-        kind: parse(kind)?,
-        path: unescape_text(path)?,
-        to: Some(unescape_text(to)?).filter(|to| !to.is_empty()),
-    })
-}
-
-/// Returns the four words of [`read_call`].
-fn written(DiskCall { process, kind, path, to }: &DiskCall) -> String {
-    format!("{} {kind} {} {}", escape(process), escape(path), escape(&to.as_deref().unwrap_or_default()))
-}
-
-impl fmt::Display for Reports {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for PointReport { id, stage, calls, held, earlier, similar } in &self.points {
-            writeln!(f, "point {id} {stage} {calls}")?;
-            held.iter().try_for_each(|call| writeln!(f, "held {}", written(call)))?;
-            for (word, list) in [("earlier", earlier), ("similar", similar)] {
-                list.iter()
-                    .try_for_each(|Tally { call, count }| writeln!(f, "{word} {count} {}", written(call)))?;
-            }
-        }
-        for (phase, Tally { call, count }) in &self.survey {
-            writeln!(f, "seen {phase} {count} {}", written(call))?;
-        }
-        if self.unlisted > 0 {
-            writeln!(f, "unlisted {}", self.unlisted)?;
-        }
-        Ok(())
     }
 }
 

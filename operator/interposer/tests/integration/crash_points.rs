@@ -16,8 +16,7 @@ fn point(call: CallKind, pattern: &str, count: u64) -> Point {
 
 impl Lab {
     fn order(&self, orders: &Orders, lease: Duration) {
-        fs::write(self.config.socket.with_file_name(FILE), Orders::leased(&orders.to_string(), lease))
-            .unwrap();
+        fs::write(self.config.socket.with_file_name(FILE), orders.leased(lease).unwrap()).unwrap();
         self.status();
     }
 
@@ -59,7 +58,7 @@ impl Guest {
 }
 
 fn shown(Tally { call, count }: &Tally) -> String {
-    format!("{} {} {count}", call.kind, call.path)
+    format!("{} {} {count}", format!("{:?}", call.kind).to_lowercase(), call.path)
 }
 
 #[test]
@@ -202,8 +201,13 @@ fn a_survey_names_each_call_that_changes_something() {
     );
     lab.request(Request::Shutdown);
     node.run("open f1 O_TRUNC");
-    let seen: Vec<_> =
-        lab.status().crash.survey.iter().map(|(phase, tally)| format!("{phase}: {}", shown(tally))).collect();
+    let seen: Vec<_> = lab
+        .status()
+        .crash
+        .survey
+        .iter()
+        .map(|(phase, tally)| format!("{phase:?}: {}", shown(tally)))
+        .collect();
     let start = [
         "mkdir d",
         "create f[0-9]*",
@@ -216,7 +220,7 @@ fn a_survey_names_each_call_that_changes_something() {
     ];
     assert_eq!(
         seen[..3],
-        ["running: sync f[0-9]* 1", "running: write f[0-9]* 1", "shutdown: truncate f[0-9]* 1"]
+        ["Running: sync f[0-9]* 1", "Running: write f[0-9]* 1", "Shutdown: truncate f[0-9]* 1"]
     );
-    assert_eq!(seen[3..], start.map(|call| format!("start: {call} 1")));
+    assert_eq!(seen[3..], start.map(|call| format!("Start: {call} 1")));
 }

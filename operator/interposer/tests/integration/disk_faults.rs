@@ -6,7 +6,7 @@ use std::{
 };
 
 use netsplit_interposer::{
-    CauseKind,
+    CauseKind, frame,
     protocol::{DiskCounts, DiskFault, Lost, Request, Status},
 };
 use nix::libc::{EIO, ENOSPC};
@@ -24,7 +24,7 @@ fn a_full_disk_refuses_only_growth_in_the_folder() {
     lab.request(Request::Disk { fault, lease: LEASE });
     let mut guest = lab.script("put ../outside, put f");
     for command in ["write", "allocate 100000", "open g", "mkdir d", "has-space"] {
-        assert_eq!(guest.ask(command), ENOSPC.into(), "{command}");
+        assert_eq!(guest.ask(command), i64::from(ENOSPC), "{command}");
     }
     let status = lab.request(Request::Disk { fault, lease: Duration::ZERO });
     assert_eq!(status.counts, DiskCounts { writes: 1, no_space: 4, ..DiskCounts::default() });
@@ -156,7 +156,9 @@ fn faults_end_with_their_leases_while_a_client_hangs() {
     until(|| lab.status().counts.delayed == 1);
     let mut client = UnixStream::connect(&lab.config.socket).unwrap();
     let lease = Duration::from_millis(50);
-    write!(client, "{}\n{}\nsta", Request::Stall { lease }, Request::Disk { fault, lease }).unwrap();
+    let requests = [Request::Stall { lease }, Request::Disk { fault, lease }, Request::Status];
+    let bytes: Vec<u8> = requests.iter().flat_map(frame::encode).collect();
+    client.write_all(&bytes[..bytes.len() - 1]).unwrap();
     assert_eq!(guest.lines().next().unwrap(), "0");
     assert_eq!(lab.status().disk_lease, Duration::ZERO);
 }

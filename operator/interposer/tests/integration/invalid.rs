@@ -107,7 +107,7 @@ fn a_deleted_file_is_released_and_not_mistaken_for_a_new_one() {
 #[test]
 fn a_refused_call_matters_only_after_a_failure_of_a_node_that_needs_it() {
     let lab = Lab::new();
-    assert_eq!(lab.script("put f").ask("io_uring"), ENOSYS.into());
+    assert_eq!(lab.script("put f").ask("io_uring"), i64::from(ENOSYS));
     assert_eq!(lab.status().causes, []);
     assert_eq!(kinds(&lab.status().causes_after_failure("")), [CauseKind::RefusedCall]);
     let mut survivor = lab.script("!io_uring");
@@ -117,7 +117,7 @@ fn a_refused_call_matters_only_after_a_failure_of_a_node_that_needs_it() {
 #[test]
 fn a_clone_fails_as_on_a_file_system_without_clones_and_excuses_nothing() {
     let lab = Lab::new();
-    assert_eq!(lab.script("put f").ask("clone"), nix::libc::EOPNOTSUPP.into());
+    assert_eq!(lab.script("put f").ask("clone"), i64::from(nix::libc::EOPNOTSUPP));
     assert_eq!(lab.status().causes_after_failure(""), []);
 }
 

@@ -38,7 +38,7 @@ fn above_its_owner_the_listener_passes_on_signals_and_the_exit_code() {
     let mut command = Command::new(LISTENER);
     command.args(config.to_args());
     let mut listener = Guest::start(command, None);
-    assert_eq!(listener.ask("echo $PPID"), listener.process.id().into());
+    assert_eq!(listener.ask("echo $PPID"), i64::from(listener.process.id()));
     Client { socket: config.socket, timeout: PATIENCE }.check().unwrap();
     kill(Pid::from_raw(listener.process.id() as i32), Signal::SIGTERM).unwrap();
     until(|| listener.process.try_wait().unwrap().is_some());

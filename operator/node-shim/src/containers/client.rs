@@ -12,21 +12,17 @@ use std::{
     time::Duration,
 };
 
+use netsplit_interposer::frame;
 use nix::{
     libc::SIGKILL,
     poll::{PollFd, PollFlags, PollTimeout, poll},
     unistd::Pid,
 };
 
-use super::message::Message;
+use super::message::{Message, ProcessId};
 use crate::{
-    command_line::CommandLine,
-    kernel::ProcessTable,
-    launch::{Launch, Sidecar},
-    launch_error::LaunchError,
-    launcher::TICK,
-    member::say,
-    reaper::Reaped,
+    command_line::CommandLine, kernel::ProcessTable, launch::Sidecar, launch_error::LaunchError,
+    launcher::TICK, member::say, reaper::Reaped,
 };
 
 /// The time without a reply after which a container counts as lost.
@@ -62,14 +58,10 @@ impl Container {
         command: &CommandLine,
         output: BorrowedFd<'_>,
     ) -> Result<Option<Pid>, LaunchError> {
-        let launch = Launch {
-            command: command.words.clone(),
-            environment: command.environment.clone(),
-            ..Launch::default()
-        };
+        let CommandLine { words, environment, .. } = command.clone();
         let output = format!("/proc/{}/fd/{}", Pid::this(), output.as_raw_fd());
-        match self.connect().and_then(|()| self.ask(&Message::Start { output, launch: launch.into() })) {
-            Ok(Message::Started { shim, process }) => {
+        match self.connect().and_then(|()| self.ask(&Message::Start { output, words, environment })) {
+            Ok(Message::Started { shim: ProcessId(shim), process: ProcessId(process) }) => {
                 self.shim = Some(shim);
                 self.awaited.push(process);
                 self.is_wait_logged = false;
@@ -105,7 +97,7 @@ impl Container {
 
     /// Asks for the exit status of a descendant, and returns whether it will be reported.
     pub fn trace(&mut self, pid: Pid) -> bool {
-        let is_traced = matches!(self.ask(&Message::Trace(pid)), Ok(Message::Traced(true)));
+        let is_traced = matches!(self.ask(&Message::Trace(ProcessId(pid))), Ok(Message::Traced(true)));
         self.awaited.extend(is_traced.then_some(pid));
         is_traced
     }
@@ -129,7 +121,9 @@ impl Container {
         }
         let reply = self.ask(&Message::Reap);
         self.is_woken = false;
-        if let Ok(Message::Reaped { reaped, peak_bytes }) = reply {
+        if let Ok(Message::Reaped { exits, has_no_children, peak_bytes }) = reply {
+            let exits = exits.into_iter().map(|(ProcessId(pid), status)| (pid, ExitStatus::from_raw(status)));
+            let reaped = Reaped { exits: exits.collect(), has_no_children };
             self.peak_bytes = Some(peak_bytes);
             self.awaited.retain(|pid| reaped.exits.iter().all(|(exited, _)| exited != pid));
             self.shim = self.shim.filter(|_| !reaped.has_no_children);
@@ -157,7 +151,7 @@ impl Container {
     /// Sends a request and waits for the reply. An error closes the connection, which kills the processes.
     fn ask(&mut self, request: &Message) -> io::Result<Message> {
         let mut stream = self.stream.take().ok_or(ErrorKind::NotConnected)?;
-        stream.write_all(&request.encode())?;
+        stream.write_all(&frame::encode(request))?;
         loop {
             match Message::read(&stream)? {
                 Message::Wake => self.is_woken = true,

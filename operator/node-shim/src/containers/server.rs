@@ -9,10 +9,11 @@ use std::{
     io::{self, ErrorKind, Write as _},
     os::{
         fd::{AsFd as _, BorrowedFd},
-        unix::net::UnixStream,
+        unix::{net::UnixStream, process::ExitStatusExt as _},
     },
 };
 
+use netsplit_interposer::frame;
 use nix::{
     poll::{PollFd, PollFlags},
     sys::{
@@ -23,13 +24,17 @@ use nix::{
     unistd::{Pid, getpgrp, getppid, setpgid},
 };
 
-use super::{FOLDER_VARIABLE, PID_EXTENSION, message::Message};
+use super::{
+    FOLDER_VARIABLE, PID_EXTENSION,
+    message::{Message, ProcessId},
+};
 use crate::{
-    frame, interposition, kernel,
-    launch::{Launch, current_folder},
+    command_line::CommandLine,
+    interposition, kernel,
+    launch::current_folder,
     launch_error::LaunchError,
     member::{self, say},
-    processes, reaper, subreaper,
+    processes, reaper, sockets, subreaper,
 };
 
 /// Serves launchers until the container is asked to stop and has no other process. The kubelet signals all
@@ -47,7 +52,7 @@ pub fn serve(name: &str) -> io::Result<()> {
     interposition::probe()?;
     fs::create_dir_all(&folder)?;
     processes::replace(&folder, &format!("{name}.{PID_EXTENSION}"), &Pid::this().to_string())?;
-    let listener = frame::listen(&folder.join(name))?;
+    let listener = sockets::listen(&folder.join(name))?;
     say(&format!("the output of `{name}` is in the log of the container `node`"));
     let mut server = Server { name: name.to_owned(), signals, must_stop: false, may_reap: false };
     while !server.must_stop {
@@ -95,38 +100,48 @@ impl Server {
             if self.wait(launcher.as_fd())? {
                 let reply = match Message::read(launcher)? {
                     Message::Start { .. } if self.must_stop => break,
-                    Message::Start { output, launch } => match start(&self.name, &launch, &output) {
-                        Ok(process) => {
-                            has_children = true;
-                            Message::Started { shim: Pid::this(), process }
+                    Message::Start { output, words, environment } => {
+                        match start(&self.name, &words, &environment, &output) {
+                            Ok(process) => {
+                                has_children = true;
+                                Message::Started { shim: ProcessId(Pid::this()), process: ProcessId(process) }
+                            }
+                            Err(error) => Message::NotStarted(error),
                         }
-                        Err(error) => Message::NotStarted(error),
-                    },
-                    Message::Trace(pid) => Message::Traced(reaper::trace(pid).is_ok()),
+                    }
+                    Message::Trace(ProcessId(pid)) => Message::Traced(reaper::trace(pid).is_ok()),
                     Message::Reap => {
                         self.may_reap = false;
                         has_woken = false;
                         let reaped = reaper::reap()?;
                         has_children = !reaped.has_no_children;
+                        let exits =
+                            reaped.exits.iter().map(|(pid, status)| (ProcessId(*pid), status.into_raw()));
                         Message::Reaped {
-                            reaped,
+                            exits: exits.collect(),
+                            has_no_children: reaped.has_no_children,
                             peak_bytes: kernel::peak_bytes_of_children().unwrap_or_default(),
                         }
                     }
                     _ => return Err(ErrorKind::InvalidData.into()),
                 };
-                launcher.write_all(&reply.encode())?;
+                launcher.write_all(&frame::encode(&reply))?;
             }
             if self.may_reap && !has_woken {
                 has_woken = true;
-                launcher.write_all(&Message::Wake.encode())?;
+                launcher.write_all(&frame::encode(&Message::Wake))?;
             }
         }
         Ok(())
     }
 }
 
-fn start(name: &str, launch: &Launch, output: &str) -> Result<Pid, LaunchError> {
+fn start(
+    name: &str,
+    words: &[String],
+    environment: &[(String, String)],
+    output: &str,
+) -> Result<Pid, LaunchError> {
     // This also proves that the launcher may inspect and signal the processes of this container.
     let output = fs::File::options().append(true).open(output).map_err(|error| {
         format!(
@@ -134,5 +149,6 @@ fn start(name: &str, launch: &Launch, output: &str) -> Result<Pid, LaunchError> 
              `shareProcessNamespace`, `runAsUser` or `runAsGroup`"
         )
     })?;
-    member::spawn(launch.command_of(&launch.command, &current_folder()?)?, name, output.as_fd())
+    let command = CommandLine::in_folder(words, environment, &current_folder()?).build()?;
+    member::spawn(command, name, output.as_fd())
 }

@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     env,
-    ffi::{CStr, CString, OsStr, OsString},
+    ffi::{CStr, CString, OsString},
     fs::{self, File},
     io,
     os::{
@@ -14,30 +14,38 @@ use std::{
     process::Command,
 };
 
+use netsplit_interposer::frame;
 use nix::{
     fcntl::{OFlag, open},
     sched::{CloneFlags, setns, unshare},
     sys::stat::Mode,
     unistd::{chdir, getegid, geteuid, write},
 };
+use serde::{Deserialize, Serialize};
 
 use super::{
     Layout, cannot, libraries, on_thread,
     program::{Program, SearchPath},
     published_folder,
 };
-use crate::{home, launch_error::LaunchError, processes, records};
+use crate::{home, launch_error::LaunchError, processes};
 
 /// The `PATH` that container runtimes give to an image without one.
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Describes how to enter a container. It is valid for as long as the [`Root`](super::Root) exists.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(
+    clippy::unsafe_derive_deserialize,
+    reason = "its unsafe block is sound for any values of the fields"
+)]
 pub struct Entry {
     /// The holder's descriptor of the mount namespace, as a path in `/proc`.
+    #[serde(with = "frame::path")]
     namespace: PathBuf,
     /// The namespace's inode number. The path alone may lead to another namespace once its descriptor is closed.
     inode: u64,
+    #[serde(with = "frame::path")]
     folder: PathBuf,
     user: (u32, u32),
     environment: Vec<(String, String)>,
@@ -58,7 +66,7 @@ impl Entry {
     /// [`MAIN_PROCESS`](crate::launch::MAIN_PROCESS), or the name of a sidecar that has an image.
     pub fn publish(&self, folder: &Path, container: &str) -> io::Result<()> {
         fs::create_dir_all(folder)?;
-        processes::replace_bytes(folder, &file_name(container), &self.encode())
+        processes::replace_bytes(folder, &file_name(container), &frame::to_bytes(self))
     }
 
     /// Reads the present entry of a container. Returns `None` only if the node does not run in images.
@@ -69,7 +77,7 @@ impl Entry {
             format!("cannot find the container of `{container}` in {}: {why}", file.display())
         };
         let bytes = fs::read(&file).map_err(|why| error(&why))?;
-        Self::decode(&bytes).map(Some).ok_or_else(|| error(&"the file is malformed"))
+        frame::from_bytes(&bytes).map(Some).map_err(|why| error(&why))
     }
 
     /// Builds a command that runs in the container, with `folder` as its current folder and its home. It inherits no
@@ -224,37 +232,6 @@ impl Entry {
             command.pre_exec(enter);
         }
         Ok(())
-    }
-
-    fn encode(&self) -> Vec<u8> {
-        let mut all = Vec::new();
-        records::push(&mut all, "namespace", self.namespace.as_os_str().as_bytes());
-        records::push(&mut all, "inode", self.inode.to_string().as_bytes());
-        records::push(&mut all, "folder", self.folder.as_os_str().as_bytes());
-        records::push(&mut all, "user", format!("{}:{}", self.user.0, self.user.1).as_bytes());
-        for (name, value) in &self.environment {
-            records::push(&mut all, "variable", format!("{name}={value}").as_bytes());
-        }
-        all
-    }
-
-    fn decode(all: &[u8]) -> Option<Self> {
-        let mut entry = Self::default();
-        for (word, bytes) in records::split(all)? {
-            let text = || str::from_utf8(bytes).ok();
-            match word {
-                "namespace" => entry.namespace = OsStr::from_bytes(bytes).into(),
-                "inode" => entry.inode = text()?.parse().ok()?,
-                "folder" => entry.folder = OsStr::from_bytes(bytes).into(),
-                "user" => {
-                    let (user, group) = text()?.split_once(':')?;
-                    entry.user = (user.parse().ok()?, group.parse().ok()?);
-                }
-                "variable" => entry.environment.push(records::variable(bytes)?),
-                _ => return None,
-            }
-        }
-        Some(entry)
     }
 }
 

@@ -1,4 +1,4 @@
-//! What a node's listeners have observed, as one text that the backends pass on.
+//! What a node's listeners have observed, as one message that the backends pass on.
 
 use std::{
     cmp::Reverse,
@@ -9,18 +9,19 @@ use std::{
 };
 
 use netsplit_interposer::{
-    Cause, CauseKind,
+    Cause, frame,
     protocol::{Lost, Status},
 };
+use serde::{Deserialize, Serialize};
 
-use crate::{processes, records};
+use crate::processes;
 
 pub(super) const FILE: &str = "interposer";
 const MAX_LISTED: usize = 100;
-/// The total length of the listed paths. Encoding can triple it, and readers accept 64 KiB.
+/// The total length of the listed paths. They share the 64 KiB that readers accept with a survey of crash points.
 const MAX_PATH_BYTES: usize = 10 << 10;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
     /// An id that changes when a listener is replaced without having been closed.
     pub instance: u64,
@@ -40,9 +41,9 @@ pub struct Evidence {
     pub unsupported: Option<String>,
 }
 
-/// Returns the text for [`Evidence::decode`]. It is empty for a node without a listener.
-pub fn read_evidence(records: &Path) -> io::Result<String> {
-    processes::read(records, FILE)
+/// Returns the bytes for [`Evidence::decode`]. There are none for a node without a listener.
+pub fn read_evidence(records: &Path) -> io::Result<Vec<u8>> {
+    processes::read_bytes(records, FILE)
 }
 
 impl Evidence {
@@ -65,44 +66,13 @@ impl Evidence {
         self.loss_causes = answer.causes;
     }
 
-    pub fn encode(&self) -> String {
-        let Self { instance, checks, power_losses, lost_files, lost_bytes, .. } = self;
-        let mut all = Vec::new();
-        let mut record = |word: &str, text: &str| records::push(&mut all, word, text.as_bytes());
-        record("status", &self.status.to_string());
-        for cause in &self.loss_causes {
-            record(cause.kind.code(), &cause.detail);
-        }
-        if let Some(why) = &self.unsupported {
-            record("unsupported", why);
-        }
-        if self.is_closed {
-            record("closed", "");
-        }
-        // This comes last, so that a text that was cut short is malformed.
-        record("counts", &format!("{instance} {checks} {power_losses} {lost_files} {lost_bytes}"));
-        String::from_utf8_lossy(&all).into_owned()
+    pub fn encode(&self) -> Vec<u8> {
+        frame::to_bytes(self)
     }
 
-    /// Returns `None` if the text is empty or malformed. An unknown record may be a cause, and is not skipped.
-    pub fn decode(text: &str) -> Option<Self> {
-        let mut all = records::split(text.as_bytes())?;
-        let ("counts", counts) = all.pop()? else { return None };
-        let counts = str::from_utf8(counts).ok()?.split(' ').map(|word| word.parse().ok());
-        let counts: Vec<u64> = counts.collect::<Option<_>>()?;
-        let [instance, checks, losses, lost_files, lost_bytes] = counts[..] else { return None };
-        let power_losses = losses.try_into().ok()?;
-        let mut evidence = Self { instance, checks, power_losses, lost_files, lost_bytes, ..Self::default() };
-        for (word, bytes) in all {
-            let text = str::from_utf8(bytes).ok()?;
-            match word {
-                "status" => evidence.status = text.parse().ok()?,
-                "closed" => evidence.is_closed = true,
-                "unsupported" => evidence.unsupported = Some(text.to_owned()),
-                code => evidence.loss_causes.push(Cause::new(CauseKind::from_code(code)?, text)),
-            }
-        }
-        Some(evidence)
+    /// Returns `None` if the bytes are missing, cut short or malformed. An unknown cause is never skipped.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        frame::from_bytes(bytes).ok()
     }
 }
 
@@ -138,7 +108,7 @@ fn paths_of(lost: &Lost) -> [&Path; 2] {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_interposer::{model::NameRules, protocol::Loss};
+    use netsplit_interposer::{CauseKind, model::NameRules, protocol::Loss};
 
     use super::*;
 
@@ -168,7 +138,7 @@ mod tests {
         for length in [0, 50, 2000] {
             let evidence = after_losing(200, &"é".repeat(length));
             assert_eq!((evidence.lost_files, evidence.lost_bytes), (200, 20_100));
-            processes::replace(&records, FILE, &evidence.encode()).unwrap();
+            processes::replace_bytes(&records, FILE, &evidence.encode()).unwrap();
             assert_eq!(Evidence::decode(&read_evidence(&records).unwrap()), Some(evidence));
         }
     }
@@ -186,8 +156,8 @@ mod tests {
 
     #[test]
     fn incomplete_or_unknown_evidence_is_malformed() {
-        let text = after_losing(2, "f").encode();
-        assert!((0..text.len()).all(|end| Evidence::decode(&text[..end]).is_none()));
-        assert_eq!(Evidence::decode(&format!("new-cause 0\n{text}")), None);
+        let bytes = after_losing(2, "f").encode();
+        assert!((0..bytes.len()).all(|end| Evidence::decode(&bytes[..end]).is_none()));
+        assert_eq!(Evidence::decode(&[&bytes[..], &[0]].concat()), None);
     }
 }

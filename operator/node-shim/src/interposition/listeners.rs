@@ -9,7 +9,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use netsplit_interposer::{Cause, CauseKind, Client, points::Reports, protocol::Status};
+use netsplit_interposer::{Cause, CauseKind, Client, frame, points::Reports, protocol::Status};
 
 use super::{Evidence, UNSUPPORTED_EXTENSION, client, evidence, files_with, read_evidence, socket, sockets};
 use crate::{launch::MAIN_PROCESS, member::say, processes};
@@ -129,7 +129,7 @@ impl Shared {
             return;
         }
         state.evidence.status.causes.extend(lost.clone());
-        let written = processes::replace(&self.records, evidence::FILE, &state.evidence.encode());
+        let written = processes::replace_bytes(&self.records, evidence::FILE, &state.evidence.encode());
         if !std::mem::replace(&mut state.has_write_failed, written.is_err())
             && let Err(error) = written
         {
@@ -144,9 +144,9 @@ impl Shared {
 
 impl State {
     fn resume(records: &Path) -> io::Result<Self> {
-        let closed = processes::read(records, CLOSED_FILE)?;
+        let closed = processes::read_bytes(records, CLOSED_FILE)?;
         let earlier = Evidence::decode(&read_evidence(records)?).filter(|earlier| earlier.is_closed);
-        let (evidence, inherited) = earlier.zip(closed.parse().ok()).unwrap_or_else(|| {
+        let (evidence, inherited) = earlier.zip(frame::from_bytes(&closed).ok()).unwrap_or_else(|| {
             let instance = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
             (Evidence { instance, ..Evidence::default() }, Status::default())
         });
@@ -156,8 +156,8 @@ impl State {
     fn close(&mut self, records: &Path) -> io::Result<()> {
         self.evidence.is_closed = true;
         let inherited = Status { attached: 0, crash: Reports::default(), ..self.own.clone() };
-        processes::replace(records, CLOSED_FILE, &inherited.to_string())?;
-        processes::replace(records, evidence::FILE, &self.evidence.encode())
+        processes::replace_bytes(records, CLOSED_FILE, &frame::to_bytes(&inherited))?;
+        processes::replace_bytes(records, evidence::FILE, &self.evidence.encode())
     }
 
     fn update(&mut self, records: &Path) -> Result<(), Cause> {

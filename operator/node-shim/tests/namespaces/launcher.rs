@@ -2,7 +2,7 @@
 
 use std::{
     fs,
-    io::{Read as _, Write as _},
+    io::Write as _,
     os::{
         fd::OwnedFd,
         unix::{net::UnixStream, process::CommandExt as _},
@@ -15,8 +15,8 @@ use std::{
 use netsplit_node_shim::{
     ProcessFault, control,
     exits::{self, Exit},
-    frame,
     image_root::{FOLDER_VARIABLE, Layout, Root},
+    interposer::frame,
     launch::{Launch, MAIN_PROCESS, RECORDS, Sidecar},
     launch_error::LaunchError,
     processes::{self, Suspension},
@@ -111,12 +111,7 @@ fn run_script(lab: &Lab, words: Vec<String>) -> Result<String, String> {
     assert!(shim(lab).args(arguments).stdin(OwnedFd::from(theirs)).status().unwrap().success());
     let mut output = Vec::new();
     loop {
-        let mut header = [0; frame::HEADER_BYTES];
-        ours.read_exact(&mut header).unwrap();
-        let (kind, length) = frame::decode_header(header, MAX_EVENT_BYTES).unwrap();
-        let mut body = vec![0; length];
-        ours.read_exact(&mut body).unwrap();
-        match Event::decode(kind, body).unwrap() {
+        match frame::read(&ours, MAX_EVENT_BYTES).unwrap() {
             Event::Output(bytes) => output.extend(bytes),
             Event::NotRun(why) => return Err(why),
             Event::Finished => return Ok(String::from_utf8(output).unwrap()),

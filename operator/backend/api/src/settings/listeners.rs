@@ -138,16 +138,20 @@ mod tests {
 
     #[test]
     fn only_the_parts_that_are_or_were_set_are_requested() {
-        let lines = |old, new| -> Vec<String> {
-            requests(old, new, Duration::from_secs(5)).map(|request| request.to_string()).collect()
-        };
+        let lease = Duration::from_secs(5);
+        let sent = |old, new| requests(old, new, lease).collect::<Vec<_>>();
         let unset = Setting::default();
         let clock = Setting { offset_ms: -2, ..unset };
         let disk = Setting { write_delay_ms: 200, fail_syncs: true, ..unset };
-        assert!(lines(unset, unset).is_empty());
-        assert_eq!(lines(clock, clock), ["clock -2 5000"]);
-        assert_eq!(lines(clock, disk), ["disk 200 false false true 5000", "clock 0 0"]);
-        assert_eq!(lines(disk, unset), ["disk 0 false false false 0"]);
+        let fault =
+            DiskFault { sync_delay: Duration::from_millis(200), fail_syncs: true, ..DiskFault::default() };
+        assert!(sent(unset, unset).is_empty());
+        assert_eq!(sent(clock, clock), [Request::Clock { offset_ms: -2, lease }]);
+        assert_eq!(
+            sent(clock, disk),
+            [Request::Disk { fault, lease }, Request::Clock { offset_ms: 0, lease: Duration::ZERO }]
+        );
+        assert_eq!(sent(disk, unset), [Request::Disk { fault: DiskFault::default(), lease: Duration::ZERO }]);
     }
 
     #[test]

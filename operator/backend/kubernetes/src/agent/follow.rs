@@ -381,7 +381,7 @@ impl Follower {
         message.processes = self.shim.processes();
         // These two are read after the status, so that a node is never reported down without the cause.
         message.exits = self.shim.exits();
-        message.interposer = self.shim.interposer();
+        message.interposer = self.shim.interposer().into();
         message.cpu_wait = self.shim.cpu_wait().map(wire::node::cpu_wait);
         message.resident_bytes = self.shim.resident_bytes().unwrap_or(0);
         message.setting = self.setting.seen().map(wire::setting::seen);

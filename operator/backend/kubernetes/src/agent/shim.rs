@@ -8,10 +8,10 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use netsplit_backend::ProcessFault;
+use netsplit_backend::{ProcessFault, interposer::points::Orders};
 use netsplit_links::pod::Version;
 use netsplit_node_shim::{
-    Lease, MAX_LINE, Request, State, Status, cpu_wait, exits, interposition, processes, upgrade,
+    Lease, MAX_LINE, Request, State, Status, cpu_wait, exits, interposition, processes, to_line, upgrade,
 };
 use netsplit_proto::agent::{CrashPoints, LinkTable};
 use tokio::{
@@ -131,8 +131,9 @@ impl NodeShim {
             netsplit_node_shim::join::offer(&self.folder, join)?;
         }
         if let Some(CrashPoints { orders, lease_ms }) = crash_points {
-            self.has_crash_points = !orders.is_empty() && *lease_ms > 0;
-            interposition::write_orders(&self.folder, orders, Duration::from_millis(*lease_ms))?;
+            let orders = Orders::decode(orders)?;
+            self.has_crash_points = orders != Orders::default() && *lease_ms > 0;
+            interposition::write_orders(&self.folder, &orders, Duration::from_millis(*lease_ms))?;
         }
         processes::write_suspensions(&self.folder, &suspensions)
     }
@@ -158,7 +159,7 @@ impl NodeShim {
     }
 
     /// Returns the evidence of the pod's listeners. It survives a restart of the node's container.
-    pub(super) fn interposer(&self) -> String {
+    pub(super) fn interposer(&self) -> Vec<u8> {
         let read = interposition::read_evidence(&self.folder);
         read.inspect_err(|error| tracing::debug!(%error, "cannot read the listeners' evidence"))
             .unwrap_or_default()
@@ -260,13 +261,13 @@ async fn control(
 }
 
 async fn ask(stream: &mut BufReader<UnixStream>, request: Request) -> io::Result<Status> {
-    stream.write_all(format!("{request}\n").as_bytes()).await?;
+    stream.write_all(&to_line(&request)).await?;
     let mut line = String::new();
     // The length is limited, since the node could listen on this socket in place of the shim.
     if stream.take(MAX_LINE as u64).read_line(&mut line).await? == 0 {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
-    line.trim_end().parse().map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))
+    Status::from_line(line.as_bytes())
 }
 
 #[cfg(test)]

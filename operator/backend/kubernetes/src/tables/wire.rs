@@ -14,7 +14,7 @@ use netsplit_proto::agent as wire;
 /// The version of everything that the operator exchanges with a pod's agent, shim and launcher. Raise it with each
 /// change that a fault or its proof depends on. An agent of another version still gets its tables, so that its node
 /// runs, but no experiment begins on its testnet.
-pub(crate) const PROTOCOL: u32 = 3;
+pub(crate) const PROTOCOL: u32 = 4;
 
 /// The error for a message that no version of this program sends.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
@@ -156,7 +156,7 @@ pub(crate) fn report(report: &Report) -> wire::AgentReport {
         setting: None,
         processes: String::new(),
         exits: String::new(),
-        interposer: String::new(),
+        interposer: bytes::Bytes::new(),
         cpu_wait: None,
         resident_bytes: 0,
     }

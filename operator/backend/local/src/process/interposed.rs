@@ -16,7 +16,7 @@ use tokio::{
 use tracing::warn;
 
 use super::Node;
-use crate::{listener::NodeListener, orphan_killer::kill_all_in, wire::Interposed};
+use crate::{listener::NodeListener, orphan_killer::kill_all_in};
 
 /// How long a disk fault may outlast the suspension that belongs to it.
 const DISK_LIMIT: Duration = Duration::from_secs(2);
@@ -26,7 +26,7 @@ impl Node {
     /// Starts a listener if the node needs one and has none that works.
     pub(super) fn ensure_listener(self: &Arc<Self>) -> Result<(), String> {
         let mut current = self.current.lock();
-        let Some(Interposed(interposition)) = current.startup.interposed else { return Ok(()) };
+        let Some(interposition) = current.startup.interposed else { return Ok(()) };
         drop(current.listener.take_if(|listener| listener.watcher.lost().is_some()));
         if current.listener.is_none() {
             let node = Arc::clone(self);
@@ -78,7 +78,7 @@ impl Node {
     }
 
     pub(crate) fn can_lose_power(&self) -> bool {
-        self.current.lock().startup.interposed.is_some_and(|interposed| interposed.0.features.disk)
+        self.current.lock().startup.interposed.is_some_and(|interposed| interposed.features.disk)
     }
 
     /// Waits until no power loss is in progress, and postpones the next one until the guard is dropped.

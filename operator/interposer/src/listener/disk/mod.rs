@@ -143,7 +143,7 @@ impl Disk {
         status.fault = self.faults.active(now());
         status.is_stalled = now() < self.faults.stall_until;
         status.counts = self.faults.counts;
-        status.failed_files.clone_from(&self.failed_files);
+        status.failed_files = self.failed_files.iter().map(Into::into).collect();
         status.crash = self.points.report();
         self.refusals.report(status);
         status.causes.extend_from_slice(&self.tracker.causes);

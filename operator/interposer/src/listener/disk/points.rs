@@ -137,7 +137,7 @@ impl Points {
     /// Follows the file with the orders. If that cannot be read, the lease ends.
     pub fn read_orders(&mut self) {
         let file = existing(fs::read_to_string(&self.orders)).transpose();
-        let Some(read) = file.map(|text| Orders::read(&text?)) else { return };
+        let Some(read) = file.map(|text| Orders::read_leased(&text?)) else { return };
         let Some((Orders { points, survey }, until)) =
             read.ok().filter(|(_, until)| *until > SystemTime::now())
         else {

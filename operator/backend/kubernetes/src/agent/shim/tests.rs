@@ -1,5 +1,6 @@
 //! Tests of how the agent installs the shim, and of the commands that it sends to it.
 
+use netsplit_node_shim::Answer;
 use tokio::net::UnixListener;
 
 use super::*;
@@ -34,8 +35,8 @@ impl Listener {
 async fn answer(stream: &mut BufReader<UnixStream>, suspension: Option<ProcessFault>) -> Request {
     let mut line = String::new();
     stream.read_line(&mut line).await.unwrap();
-    stream.write_all(format!("{}\n", status(suspension)).as_bytes()).await.unwrap();
-    line.trim_end().parse().unwrap()
+    stream.write_all(&to_line(&Answer::Ok(status(suspension)))).await.unwrap();
+    Request::from_line(line.as_bytes()).unwrap()
 }
 
 #[tokio::test]

@@ -111,7 +111,7 @@ impl TestnetState {
         lease: Duration,
         now: Instant,
     ) {
-        let leased = |(node, orders): (&String, &Orders)| (node.clone(), (orders.to_string(), now + lease));
+        let leased = |(node, orders): (&String, &Orders)| (node.clone(), (orders.encode(), now + lease));
         self.software.crash_points.extend(all.iter().map(leased));
         self.publish(now, false);
     }

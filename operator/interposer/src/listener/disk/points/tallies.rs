@@ -10,10 +10,10 @@ use crate::points::{DiskCall, Phase, Point, Tally, pattern};
 /// The number of distinct calls that are told apart.
 const MAX_NAMES: usize = 2048;
 const MAX_SIMILAR: usize = 6;
-/// The size of a survey's lines. They have to fit into the evidence.
+/// The size of a survey's entries. They have to fit into the evidence.
 const MAX_LISTED_BYTES: usize = 48 << 10;
-/// The most that a line has besides its paths.
-const LINE_BYTES: usize = 48;
+/// The most that an entry has besides its process and path.
+const ENTRY_BYTES: usize = 48;
 
 /// The number of calls for each index of [`Names`].
 #[derive(Default)]
@@ -86,8 +86,7 @@ impl Names {
             unlisted += counts.unnamed;
             for (tally, _) in self.counted(counts) {
                 let DiskCall { process, path, .. } = &tally.call;
-                let escaped = path.bytes().filter(|byte| !byte.is_ascii_graphic() || *byte == b'%').count();
-                bytes += LINE_BYTES + process.len() + path.len() + 2 * escaped;
+                bytes += ENTRY_BYTES + process.len() + path.len();
                 if bytes <= MAX_LISTED_BYTES {
                     listed.push((*phase, tally));
                 } else {

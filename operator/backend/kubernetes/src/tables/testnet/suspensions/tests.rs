@@ -321,7 +321,7 @@ async fn a_node_that_was_killed_by_hand_is_released_at_once_and_faults_stay() {
 }
 
 fn report_listener(state: &mut TestnetState, evidence: &Evidence, now: Instant) {
-    let message = wire::AgentReport { interposer: evidence.encode(), ..wire::AgentReport::default() };
+    let message = wire::AgentReport { interposer: evidence.encode().into(), ..wire::AgentReport::default() };
     state.report("a", 1, message, now);
 }
 
