@@ -43,7 +43,14 @@ done
 forbid netsplit-links netsplit-core netsplit-config netsplit-net netsplit-store netsplit-bft tonic
 # These are linked statically into one small program, which runs in any image.
 forbid netsplit-node-shim tokio tonic netsplit-proto netsplit-links netsplit-backend
-forbid netsplit-interposer netsplit-node-shim tokio tonic netsplit-proto netsplit-links netsplit-backend
+# Their dependencies lead one way: shim, launcher, container, protocol, interposer.
+forbid netsplit-container netsplit-launcher
+forbid netsplit-shim-protocol netsplit-launcher netsplit-container
+forbid netsplit-interposer netsplit-launcher netsplit-container netsplit-shim-protocol
+# Only the local backend starts a node's processes itself.
+for package in netsplit-{backend,backend-kubernetes,engine,controller}; do
+    forbid "$package" netsplit-launcher netsplit-container
+done
 for package in netsplit-{spec,plan,explore,chain-api,ceremony,load,outcome,builtin,builtin-cli,declared,signing,links,observe,node-shim,interposer,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,control,supervisor,report,cli-base,cli-kubernetes} netsplit; do
     forbid "$package" netsplit-net netsplit-store netsplit-chain netsplit-bft netsplit-pow netsplit-vm netsplit-files netsplit-discovery netsplit-node
 done

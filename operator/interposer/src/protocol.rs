@@ -1,6 +1,6 @@
 //! The listener's control protocol, over a Unix stream socket.
 //!
-//! A [`Request`] and its [`Answer`] are one [frame](crate::frame) each.
+//! A [`Request`] and its [`Answer`] are one [frame] each.
 //!
 //! Repeating a request renews its lease, and a lease of 0 ends the fault. A message that carries a file
 //! descriptor hands over a seccomp filter, and has no answer. Its first byte is the [`Role`], and the

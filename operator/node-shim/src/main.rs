@@ -14,10 +14,9 @@ mod socket;
 
 use std::{fmt, os::fd::AsFd, process::ExitCode, time::Instant};
 
-use netsplit_node_shim::{
-    containers, cpu_wait::Meter, interposition, kernel::poll_until, launch, launch_error::LaunchError,
-    patcher, subreaper,
-};
+use netsplit_container::{kernel::poll_until, listener, sidecars};
+use netsplit_launcher::{cpu_meter::Meter, subreaper};
+use netsplit_shim_protocol::{interposition, launch, launch_error::LaunchError, patcher};
 use nix::{
     poll::{PollFd, PollFlags},
     sys::{
@@ -61,7 +60,7 @@ impl Failure {
 fn main() -> ExitCode {
     let mut words = std::env::args_os().skip(1);
     let result = if words.next().is_some_and(|flag| flag == interposition::FLAG) {
-        interposition::serve(words).map_err(Failure::system("run the seccomp listener"))
+        listener::serve(words).map_err(Failure::system("run the seccomp listener"))
     } else {
         run().map(ExitCode::from)
     };
@@ -83,20 +82,20 @@ fn say(what: impl fmt::Display) {
 fn run() -> Result<u8, Failure> {
     let not_started = |error: LaunchError| Failure::new(error.code, error.message);
     match &std::env::args_os().skip(1).collect::<Vec<_>>()[..] {
-        [flag] if flag == netsplit_node_shim::setup::EXIT_FLAG => return Ok(0),
-        [flag] if flag == interposition::TRIAL_FLAG => {
-            return interposition::trial().map(|()| 0).map_err(Failure::system("try the seccomp listener"));
+        [flag] if flag == netsplit_shim_protocol::setup::EXIT_FLAG => return Ok(0),
+        [flag] if flag == listener::TRIAL_FLAG => {
+            return listener::trial().map(|()| 0).map_err(Failure::system("try the seccomp listener"));
         }
         [flag, file] if flag == LAUNCH || flag == RUN => {
-            return launch::run(file.as_ref(), patcher::ask).map_err(not_started);
+            return netsplit_launcher::run(file.as_ref(), patcher::ask).map_err(not_started);
         }
-        [flag, socket] if flag == netsplit_node_shim::setup::FLAG => {
+        [flag, socket] if flag == netsplit_shim_protocol::setup::FLAG => {
             let failed = |error| Failure::new(Failure::SYSTEM, format!("cannot run `setup`: {error}"));
-            return netsplit_node_shim::setup::serve(socket.as_ref()).map(|()| 0).map_err(failed);
+            return netsplit_launcher::setup_server::serve(socket.as_ref()).map(|()| 0).map_err(failed);
         }
-        [flag, name] if flag == containers::FLAG => {
+        [flag, name] if flag == launch::SIDECAR_FLAG => {
             let failed = |error| Failure::new(Failure::SYSTEM, format!("cannot run a sidecar: {error}"));
-            return containers::serve(&name.to_string_lossy()).map(|()| 0).map_err(failed);
+            return sidecars::serve(&name.to_string_lossy()).map(|()| 0).map_err(failed);
         }
         [flag, words @ ..] if flag == COMMAND || flag == SCRIPT => {
             let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
@@ -104,7 +103,7 @@ fn run() -> Result<u8, Failure> {
                 let failed = |error| Failure::new(Failure::SYSTEM, format!("cannot run a script: {error}"));
                 return subreaper::run(&words).map(|()| 0).map_err(failed);
             }
-            return launch::run_command(&words).map_err(not_started);
+            return netsplit_launcher::run_command(&words).map_err(not_started);
         }
         _ => {}
     }
@@ -124,7 +123,7 @@ fn run() -> Result<u8, Failure> {
     let mut scripts = ScriptSocket::open(&folder)?;
     let mut socket = Socket::open(&socket)?;
     // An earlier shim may have been killed while the sidecars were paused.
-    containers::signal(Signal::SIGKILL);
+    sidecars::signal(Signal::SIGKILL);
     let mut node = Node::new(program, listeners, Instant::now());
     loop {
         while let Some(info) = signals.read_signal().map_err(Failure::system("receive signals"))? {

@@ -2,10 +2,9 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use netsplit_node_shim::{
-    BY_SIGNAL, FaultAction, Lease, ProcessFault, Request, State, Status, containers, control,
-    interposition::Listeners, kernel::is_stopped,
-};
+use netsplit_container::{kernel::is_stopped, sidecars};
+use netsplit_launcher::{control, listeners::Listeners};
+use netsplit_shim_protocol::{BY_SIGNAL, FaultAction, Lease, ProcessFault, Request, State, Status};
 use nix::{
     errno::Errno,
     sys::{
@@ -189,7 +188,7 @@ impl Node {
             self.is_ending = true;
             self.kill_at = Some(now + control::KILL_TIME);
             self.kill_asked_at.get_or_insert_with(SystemTime::now);
-            containers::freeze();
+            sidecars::freeze();
             self.send("kill", |launcher| control::kill(launcher, &self.program.folder));
         }
     }
@@ -203,7 +202,7 @@ impl Node {
     }
 
     fn stop(&self) {
-        containers::signal(Signal::SIGCONT);
+        sidecars::signal(Signal::SIGCONT);
         self.send("stop", control::stop);
     }
 
@@ -218,7 +217,7 @@ impl Node {
             let cannot = |error| {
                 Failure::new(Failure::SYSTEM, format!("cannot mark the node's data for deletion: {error}"))
             };
-            netsplit_node_shim::launch::forget(".".as_ref()).map_err(cannot)?;
+            netsplit_launcher::folder::forget(".".as_ref()).map_err(cannot)?;
         }
         // A launcher that was killed may have left processes.
         if let Some(Err(errno)) =
@@ -242,7 +241,7 @@ impl Node {
     /// reused, because the launcher has not been reaped.
     fn signal(&self, signal: Signal) {
         self.send("signal", |launcher| killpg(launcher, signal));
-        containers::signal(signal);
+        sidecars::signal(signal);
     }
 
     fn send(&self, verb: &str, action: impl FnOnce(Pid) -> nix::Result<()>) {
@@ -320,8 +319,9 @@ impl Node {
             other_children.retain(|other| *other != pid);
             if self.child.take_if(|child| *child == pid).is_some() {
                 is_node = true;
-                containers::signal(Signal::SIGKILL);
-                if let Err(error) = netsplit_node_shim::exits::account_for_launcher(&self.program.folder) {
+                sidecars::signal(Signal::SIGKILL);
+                if let Err(error) = netsplit_shim_protocol::exits::account_for_launcher(&self.program.folder)
+                {
                     say(format_args!("cannot record the exit of the node: {error}"));
                 }
                 if let Some(asked_at) = self.kill_asked_at.take().filter(|_| self.kill_at.is_none())
@@ -347,7 +347,7 @@ impl Node {
 
     fn status(&self, now: Instant) -> Status {
         let left = self.suspension.as_ref().map(|suspension| suspension.lease.remaining(now));
-        let has_survivors = self.child.is_none() && self.pid.is_some() && !containers::are_empty();
+        let has_survivors = self.child.is_none() && self.pid.is_some() && !sidecars::are_empty();
         let is_losing_power = self.power_off.as_ref().is_some_and(|power_off| power_off.ends_node);
         Status {
             state: if has_survivors || is_losing_power { State::Running } else { self.state },
@@ -355,7 +355,7 @@ impl Node {
             paused: self
                 .child
                 .is_some_and(|launcher| is_stopped(control::node_pid(launcher, &self.program.folder)))
-                && containers::are_paused(),
+                && sidecars::are_paused(),
             suspension: self.fault(),
             left: left.unwrap_or_default(),
             restarts: self.restarts,

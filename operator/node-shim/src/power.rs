@@ -7,11 +7,12 @@ use std::{
     thread,
 };
 
-use netsplit_node_shim::{
-    control::send,
-    interposition::{self, Listeners},
-    kernel::ProcessTable,
+use netsplit_container::{
+    kernel::{ProcessTable, send},
+    listener,
 };
+use netsplit_launcher::listeners::Listeners;
+use netsplit_shim_protocol::interposition;
 use nix::{
     sys::signal::Signal,
     unistd::{Pid, getppid},
@@ -24,7 +25,7 @@ pub(super) fn watch(folder: &Path) -> io::Result<Option<Listeners>> {
     if std::env::var_os(interposition::SOCKET_VARIABLE).is_none() {
         return Ok(None);
     }
-    interposition::probe()?;
+    listener::probe()?;
     Listeners::watch(folder, |_| wake()).map(Some)
 }
 

@@ -11,10 +11,12 @@ use std::{
     time::Duration,
 };
 
-use netsplit_node_shim::{
-    launch::{self, Launch},
+use netsplit_container::spawn;
+use netsplit_launcher::subreaper;
+use netsplit_shim_protocol::{
+    launch::Launch,
     launch_error::LaunchError,
-    processes, subreaper,
+    processes,
     upgrade::{self, Upgrade},
 };
 use nix::{
@@ -49,7 +51,7 @@ pub(super) struct Started {
 }
 
 fn find(name: &OsStr) -> Result<PathBuf, Failure> {
-    launch::search(Path::new(name)).ok_or_else(|| {
+    spawn::search(Path::new(name)).ok_or_else(|| {
         let search = env::var_os("PATH").unwrap_or_default();
         let (name, search) = (name.display(), search.display());
         let why =

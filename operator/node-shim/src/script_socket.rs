@@ -10,7 +10,7 @@ use std::{
 };
 
 use netsplit_interposer::frame;
-use netsplit_node_shim::script::{Event, SOCKET};
+use netsplit_shim_protocol::script::{Event, SOCKET};
 use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,

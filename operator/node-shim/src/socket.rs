@@ -10,7 +10,7 @@ use std::{
     path::Path,
 };
 
-use netsplit_node_shim::{Answer, MAX_LINE, Request, Status, sockets, to_line};
+use netsplit_shim_protocol::{Answer, MAX_LINE, Request, Status, sockets, to_line};
 
 use super::Failure;
 

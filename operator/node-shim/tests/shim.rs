@@ -18,7 +18,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use netsplit_node_shim::{
+use netsplit_shim_protocol::{
     ProcessFault, Request, State, Status,
     launch::{Launch, Sidecar},
     script::{self, Script},
@@ -65,7 +65,7 @@ impl Fixture {
         mkfifo(&folder.path().join("still"), Mode::S_IRWXU).unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_netsplit-keeper"));
         command.arg("--socket").arg(folder.path().join("socket")).arg("--").arg(program).args(arguments);
-        command.env(netsplit_node_shim::containers::FOLDER_VARIABLE, folder.path().join("sidecars"));
+        command.env(netsplit_shim_protocol::launch::CONTAINERS_VARIABLE, folder.path().join("sidecars"));
         let shim = command.current_dir(&folder).stderr(Stdio::piped()).spawn().unwrap();
         Self { folder, shim }
     }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use netsplit_node_shim::kernel::out_of_memory_kills_in;
+use netsplit_container::kernel::out_of_memory_kills_in;
 use netsplit_plan::experiment::{ExitStatus, Observed, Problem, Reason};
 
 /// The kernel ends a process with SIGKILL when it runs out of memory.

@@ -18,7 +18,7 @@ pub use netsplit_links::{
     CutState, ProbeTotals, Proof,
     shape::{Counters, FASTEST_MEASURED, LinkState, Share},
 };
-use netsplit_node_shim::{ProcessFault, cpu_wait::CpuWait};
+use netsplit_shim_protocol::{ProcessFault, cpu_wait::CpuWait};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -67,7 +67,7 @@ pub enum NodeState {
 impl NodeState {
     /// Checks whether the process crashed, as shown by a signal such as SIGABRT or SIGSEGV.
     pub fn is_crash(&self) -> bool {
-        matches!(*self, Self::Exited { code, signal } if netsplit_node_shim::is_crash(code, signal))
+        matches!(*self, Self::Exited { code, signal } if netsplit_shim_protocol::is_crash(code, signal))
     }
 }
 
@@ -395,7 +395,7 @@ pub trait Backend: Send + Sync + fmt::Debug {
         BTreeSet::new()
     }
 
-    /// Offers a node [additions](netsplit_node_shim::join) for its next start without data. The caller keeps the node
+    /// Offers a node [additions](netsplit_shim_protocol::join) for its next start without data. The caller keeps the node
     /// down during the call.
     async fn offer_join(&self, _node: &str, _additions: Vec<u8>) -> Result<(), BackendError> {
         Err(BackendError::Refused("these nodes get no additions for a `join`".to_owned()))

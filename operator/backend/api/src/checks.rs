@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use netsplit_node_shim::cpu_wait::CpuWait;
+use netsplit_shim_protocol::cpu_wait::CpuWait;
 use tokio::sync::watch;
 
 /// A receiver of a node's log. No method may block.

@@ -39,16 +39,15 @@ pub use checks::{LogAsks, LogSink, PortKind, ScriptExit, ScriptPort, ScriptReque
 pub use desired::{Applier, Desired, Ends, Observed, Parts};
 pub use doctor::{Check, CheckStatus};
 pub use netsplit_interposer as interposer;
-pub use netsplit_node_shim::{
+pub use netsplit_shim_protocol::{
     ProcessFault,
     cpu_wait::CpuWait,
     exits::{Cause as ExitCause, Exit},
     interposition::{Evidence, Interposition},
     join::MAX_BYTES as MAX_JOIN_BYTES,
     launch::{Launch, Patch, Sidecar},
-    node_log::split_tag,
+    node_log::{INCOMPLETE_LOG, REMINDER, REPEATING_LOG, TAIL_RESTARTS, split_tag},
     output::is_stack_trace,
-    redirection::{INCOMPLETE_LOG, REMINDER, REPEATING_LOG, TAIL_RESTARTS},
     script::Script,
     usage_text::UsageText,
 };

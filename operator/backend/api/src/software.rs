@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use netsplit_node_shim::{
+use netsplit_shim_protocol::{
     ProcessFault,
     exits::{self, Exit},
     interposition::Evidence,

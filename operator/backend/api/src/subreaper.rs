@@ -1,9 +1,9 @@
-//! The client of a [subreaper](netsplit_node_shim::subreaper), which is the parent of a user's script.
+//! The client of a [subreaper](netsplit_shim_protocol::script), which is the parent of a user's script.
 
 use std::{io, time::Duration};
 
 use netsplit_interposer::frame;
-use netsplit_node_shim::script::{Event, MAX_EVENT_BYTES};
+use netsplit_shim_protocol::script::{Event, MAX_EVENT_BYTES};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::UnixStream,

@@ -6,7 +6,7 @@
 use std::{convert::Infallible, io, path::Path};
 
 use k8s_openapi::api::core::v1::ContainerStateTerminated;
-use netsplit_node_shim::{launch_error::LaunchError, patcher, sockets};
+use netsplit_shim_protocol::{launch_error::LaunchError, patcher, sockets};
 
 /// The hidden subcommand of `netsplit` that must call [`serve`].
 pub const COMMAND: &str = "__patcher";

@@ -388,7 +388,7 @@ fn a_sidecar_with_an_image_shares_the_processes_the_user_and_the_folders_of_its_
 #[test]
 fn each_container_gets_its_own_listener_on_the_nodes_volume_and_no_new_right() {
     use netsplit_backend::{Interposition, Sidecar};
-    use netsplit_node_shim::interposer::{Config, model::NameRules, protocol::Features};
+    use netsplit_interposer::{Config, model::NameRules, protocol::Features};
 
     for own_image in [None, Some(OwnImage { user: None, metrics_path: None })] {
         let config = KubernetesConfig { own_image, ..config() };

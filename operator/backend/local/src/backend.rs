@@ -22,13 +22,14 @@ use netsplit_backend::{
     rpc::Channel,
     translate::{Names, links_evidence},
 };
+use netsplit_container::image_root::remove_layers;
 use netsplit_host::error_chain;
 use netsplit_links::{
     Family,
     frame::{self, Assembly},
     shape::LinkEntry,
 };
-use netsplit_node_shim::{image_root::remove_layers, interposition::write_orders, launch::RECORDS};
+use netsplit_shim_protocol::{interposition::write_orders, launch::RECORDS};
 use parking_lot::Mutex;
 use tokio::{
     net::TcpStream,

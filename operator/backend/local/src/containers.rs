@@ -1,4 +1,4 @@
-//! Runs the nodes of a testnet in their images, with [`netsplit_node_shim::image_root`].
+//! Runs the nodes of a testnet in their images, with [`netsplit_container::image_root`].
 //!
 //! * `assigned.rs` decides in the supervisor which container each process gets, also after an upgrade.
 //! * `calls.rs` asks the sandbox to replace a container, or to run a command of a ceremony.
@@ -17,7 +17,7 @@ pub(crate) mod trial;
 use std::{collections::BTreeMap, fmt, io, net::IpAddr, path::PathBuf};
 
 use netsplit_backend::Runs;
-use netsplit_node_shim::image_root::{Layout, Root};
+use netsplit_container::image_root::{Layout, Root};
 use serde::{Deserialize, Serialize};
 
 pub use self::overlay::OverlayFile;
@@ -28,7 +28,7 @@ pub(crate) const LAYERS: &str = "layers";
 /// The folder below [`LAYERS`] for the containers of the ceremony, which last until the testnet stops.
 pub(crate) const SETUP_LAYERS: &str = ".setup";
 
-/// The containers of a node. The keys are [`MAIN_PROCESS`](netsplit_node_shim::launch::MAIN_PROCESS) and the name
+/// The containers of a node. The keys are [`MAIN_PROCESS`](netsplit_shim_protocol::launch::MAIN_PROCESS) and the name
 /// of each sidecar that has an image. The map is empty for a node that runs the host's programs.
 pub(crate) type Containers = BTreeMap<String, Container>;
 

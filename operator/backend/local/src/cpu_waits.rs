@@ -3,7 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 use netsplit_backend::{BackendError, NodeStatus};
-use netsplit_node_shim::cpu_wait::{CpuWait, Meter};
+use netsplit_launcher::cpu_meter::Meter;
+use netsplit_shim_protocol::cpu_wait::CpuWait;
 use parking_lot::Mutex;
 
 use super::families;

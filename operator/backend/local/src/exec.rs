@@ -6,10 +6,8 @@ use std::os::{
 };
 
 use netsplit_backend::{ExecExit, LAUNCH_FILE};
-use netsplit_node_shim::{
-    subreaper::{WITH_LAUNCH_FILE, WITH_PROGRAM},
-    upgrade,
-};
+use netsplit_launcher::subreaper::{WITH_LAUNCH_FILE, WITH_PROGRAM};
+use netsplit_shim_protocol::upgrade;
 use nix::{
     sys::signal::{Signal, killpg},
     unistd::Pid,

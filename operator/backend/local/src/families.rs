@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use netsplit_backend::{NodeState, NodeStatus};
-use netsplit_node_shim::kernel::ProcessTable;
+use netsplit_container::kernel::ProcessTable;
 use nix::unistd::Pid;
 
 /// Returns the processes of each running node, by node name. It blocks while it reads `/proc`.

@@ -8,7 +8,7 @@ use std::{
 };
 
 use netsplit_backend::{BackendError, NodeArtifacts};
-pub use netsplit_node_shim::launch::is_program;
+pub use netsplit_container::spawn::is_program;
 use serde::{Deserialize, Serialize};
 
 use super::client::io_error;

@@ -69,7 +69,6 @@ mod wire;
 use std::os::fd::{AsFd, OwnedFd};
 
 use netsplit_links::frame;
-use netsplit_node_shim::launch;
 
 pub use backend::LocalBackend;
 pub use config::LocalConfig;
@@ -82,7 +81,7 @@ pub use doctor::doctor;
 pub use files::is_program;
 pub use limits::raise_open_files;
 pub use listener::run_listener;
-pub use netsplit_node_shim::image_root::remove_layers;
+pub use netsplit_container::image_root::remove_layers;
 pub use network::MAX_NODES;
 pub use orphan_killer::run_orphan_killer;
 pub use preflight::{Demand, preflight};
@@ -143,18 +142,18 @@ pub fn run_agent() -> Result<(), LocalError> {
 
 /// Runs the script that arrives on standard input, and then kills all its processes.
 pub fn run_subreaper(arguments: &[String]) -> Result<(), LocalError> {
-    netsplit_node_shim::subreaper::run(arguments).map_err(LocalError::system("run a script"))
+    netsplit_launcher::subreaper::run(arguments).map_err(LocalError::system("run a script"))
 }
 
 /// Runs a node until it exits, and returns its exit code. If `command` is empty, the launch file in the
 /// current directory is used.
 pub fn run_launcher(command: &[String]) -> Result<u8, LocalError> {
     let ended = if command.is_empty() {
-        launch::run(netsplit_backend::LAUNCH_FILE.as_ref(), |edits, file| {
+        netsplit_launcher::run(netsplit_backend::LAUNCH_FILE.as_ref(), |edits, file| {
             Ok(netsplit_patch::apply_encoded(edits, file))
         })
     } else {
-        launch::run_command(command)
+        netsplit_launcher::run_command(command)
     };
     ended.map_err(|error| LocalError::Launch(error.message))
 }

@@ -13,8 +13,9 @@ use netsplit_backend::{
     Interposition, Refusal,
     interposer::{self, Cause, Config, Listener},
 };
-use netsplit_node_shim::{
-    interposition::{Listeners, STATE, TIMEOUT},
+use netsplit_launcher::listeners::Listeners;
+use netsplit_shim_protocol::{
+    interposition::{STATE, TIMEOUT},
     launch::{MAIN_PROCESS, RECORDS},
 };
 use nix::sys::{prctl::set_pdeathsig, signal::Signal};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use netsplit_backend::NodeStatus;
-use netsplit_node_shim::kernel::resident_bytes;
+use netsplit_container::kernel::resident_bytes;
 
 use super::families;
 

@@ -15,11 +15,11 @@ use std::{
 };
 
 use netsplit_backend::{ExecExit, NodeSignal, NodeState, NodeStatus, ProcessFault, Runs, Upgrade};
-use netsplit_node_shim::{
-    FaultAction, control,
-    direct_output::DirectOutput,
+use netsplit_container::kernel::is_stopped;
+use netsplit_launcher::{control, direct_output::DirectOutput, folder};
+use netsplit_shim_protocol::{
+    FaultAction,
     exits::{self, Cause, Journal},
-    kernel::is_stopped,
     launch, processes, upgrade,
 };
 use nix::{
@@ -290,7 +290,7 @@ impl Node {
     pub(super) fn command(&self, argv: &[String]) -> Result<Command, String> {
         let (program, arguments) = argv.split_first().ok_or("an empty command")?;
         let mut command = Command::new(program);
-        command.env_clear().envs(netsplit_node_shim::host_variables::inherited());
+        command.env_clear().envs(netsplit_launcher::host_variables::inherited());
         command.args(arguments).current_dir(&self.spec.directory).env("NETSPLIT_NODE", &self.spec.name);
         command.envs(self.current.lock().startup.environment.iter().map(|(name, value)| (name, value)));
         self.pass_containers(&mut command);
@@ -479,7 +479,7 @@ pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Fail
         if std::mem::take(&mut node.current.lock().needs_wipe) {
             let cannot =
                 |error| Failure::Failed(format!("cannot delete the data of {}: {error}", node.spec.name));
-            launch::forget(&node.spec.directory).map_err(cannot)?;
+            folder::forget(&node.spec.directory).map_err(cannot)?;
             node.mounted.lock().await.discard_layers();
         }
         if suspension.is_none() {

@@ -14,10 +14,9 @@ use futures::{StreamExt as _, future::join_all};
 use netsplit_backend::{
     Backend as _, BackendError, Script, ScriptExit, ScriptRequest, ScriptSink, subreaper,
 };
-use netsplit_node_shim::{
-    cpu_wait::{CpuWait, Meter},
-    kernel::ProcessTable,
-};
+use netsplit_container::kernel::ProcessTable;
+use netsplit_launcher::cpu_meter::Meter;
+use netsplit_shim_protocol::cpu_wait::CpuWait;
 use nix::unistd::Pid;
 use tokio::{
     io::copy_bidirectional,

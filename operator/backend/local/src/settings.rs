@@ -8,7 +8,7 @@ use std::{
 
 use futures::future::join_all;
 use netsplit_backend::{BackendError, NodeArtifacts, NodeSetting, Setting, Settings, SettingsSeen};
-use netsplit_node_shim::launch::RECORDS;
+use netsplit_shim_protocol::launch::RECORDS;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 

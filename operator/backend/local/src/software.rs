@@ -18,8 +18,8 @@ use netsplit_backend::{
     BackendError, Evidence, NodeArtifacts, NodeState, NodeStatus, ProcessStatus, ProcessSuspension, Runs,
     Upgrade, decode_exits,
 };
-use netsplit_node_shim::{
-    exits, interposition,
+use netsplit_shim_protocol::{
+    exits, files, interposition,
     launch::{MAIN_PROCESS, RECORDS},
     processes,
 };
@@ -182,7 +182,7 @@ impl Software {
             let over = placed.configuration(MAIN_PROCESS, &placed.program);
             let text = serde_json::to_string(&Record { over, to: to.clone() })?;
             fs::create_dir_all(&folder)?;
-            processes::replace(&folder, UPGRADE_FILE, &text)
+            files::replace(&folder, UPGRADE_FILE, &text)
         };
         write().map_err(io_error(format!("record the upgrade of {node}")))
     }
@@ -201,7 +201,7 @@ impl Software {
     pub(super) fn offer_join(&self, node: &str, additions: &[u8]) -> Result<(), BackendError> {
         let folder = self.nodes.lock().get(node).map(|placed| placed.directory.join(RECORDS));
         let folder = folder.ok_or_else(|| BackendError::UnknownNode(node.to_owned()))?;
-        netsplit_node_shim::join::offer(&folder, additions)
+        netsplit_shim_protocol::join::offer(&folder, additions)
             .map_err(io_error(format!("prepare the join of {node}")))
     }
 

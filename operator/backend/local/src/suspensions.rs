@@ -7,7 +7,7 @@ use std::{
 };
 
 use netsplit_backend::{NodeSuspension, ProcessFault};
-use netsplit_node_shim::Lease;
+use netsplit_shim_protocol::Lease;
 use parking_lot::Mutex;
 use tokio::{sync::Notify, time::timeout};
 use tracing::{error, warn};

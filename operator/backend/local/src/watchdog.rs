@@ -15,11 +15,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use netsplit_container::kernel::{parent_of, poll_until};
 use netsplit_links::frame;
-use netsplit_node_shim::{
-    Lease,
-    kernel::{parent_of, poll_until},
-};
+use netsplit_shim_protocol::Lease;
 use nix::{
     fcntl::{FcntlArg, OFlag, fcntl},
     poll::{PollFd, PollFlags},

@@ -12,11 +12,11 @@ use std::{
     time::Duration,
 };
 
-use netsplit_node_shim::{
-    control,
+use netsplit_launcher::control;
+use netsplit_shim_protocol::{
     exits::{self, Cause, Exit},
     launch::{Launch, Sidecar},
-    processes, redirection,
+    node_log, processes,
 };
 use netsplit_testkit::until_some;
 use nix::{
@@ -208,14 +208,14 @@ const SERVER: &str = "python3 -c 'import socket, signal; s = socket.create_serve
 fn the_log_announces_a_restart_of_tail_before_the_old_lines() {
     let script = format!("echo node runs >>own; tail -f own & exec {SERVER}");
     let mut node = Node::start(&launch(&script, &[]), &["node"]);
-    node.until_logged(redirection::REPEATING_LOG);
+    node.until_logged(node_log::REPEATING_LOG);
     node.stop();
-    assert!(!node.log().contains(redirection::TAIL_RESTARTS), "{}", node.log());
+    assert!(!node.log().contains(node_log::TAIL_RESTARTS), "{}", node.log());
 
     node.launcher = Node::spawn_launcher(&node.folder);
     node.until_logged("node runs");
     node.stop();
-    assert!(node.log().lines().next().unwrap().ends_with(redirection::TAIL_RESTARTS), "{}", node.log());
+    assert!(node.log().lines().next().unwrap().ends_with(node_log::TAIL_RESTARTS), "{}", node.log());
 }
 
 #[test]
@@ -242,13 +242,13 @@ fn the_log_says_if_the_output_of_a_server_does_not_reach_it() {
     ]
     .map(start);
     for mut node in incomplete {
-        node.until_logged(redirection::INCOMPLETE_LOG);
+        node.until_logged(node_log::INCOMPLETE_LOG);
         node.stop();
     }
-    complete[1].until_logged(redirection::REPEATING_LOG);
-    assert!(!complete[2].log().contains(redirection::REPEATING_LOG), "{}", complete[2].log());
+    complete[1].until_logged(node_log::REPEATING_LOG);
+    assert!(!complete[2].log().contains(node_log::REPEATING_LOG), "{}", complete[2].log());
     for mut node in complete {
         node.stop();
-        assert!(!node.log().contains(redirection::INCOMPLETE_LOG), "{}", node.log());
+        assert!(!node.log().contains(node_log::INCOMPLETE_LOG), "{}", node.log());
     }
 }

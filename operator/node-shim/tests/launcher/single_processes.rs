@@ -5,9 +5,10 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use netsplit_node_shim::{
+use netsplit_shim_protocol::{
     ProcessFault,
     exits::Cause,
+    files,
     launch::Launch,
     processes::{self, Process, Suspension},
     upgrade::{self, Upgrade},
@@ -52,7 +53,7 @@ fn one_process_is_shut_down_and_starts_with_its_upgrade() {
     let environment = vec![("WORD".to_owned(), "new".to_owned())];
     let own = Upgrade { id: 7, args: vec!["flag".to_owned()], environment, ..Upgrade::default() };
     let all = Upgrade { processes: vec![("app".to_owned(), own)], ..Upgrade::default() };
-    processes::replace(node.folder.path(), upgrade::FILE, &all.encode()).unwrap();
+    files::replace(node.folder.path(), upgrade::FILE, &all.encode()).unwrap();
     node.suspend(&[]);
     node.until_logged("[sidecar app] with new flag\n");
     let [app, main] = node.until_states(|[app, _]| app.runs && app.resident_bytes > 0);
@@ -112,7 +113,7 @@ fn a_process_whose_new_program_is_missing_is_named_as_the_cause() {
     node.shut_app_down();
     let own = Upgrade { id: 7, program: Some("no-such-program".to_owned()), ..Upgrade::default() };
     let all = Upgrade { processes: vec![("app".to_owned(), own)], ..Upgrade::default() };
-    processes::replace(node.folder.path(), upgrade::FILE, &all.encode()).unwrap();
+    files::replace(node.folder.path(), upgrade::FILE, &all.encode()).unwrap();
     node.suspend(&[]);
     let (status, exits) = node.ended();
     let cause = exits.iter().find(|exit| exit.cause == Cause::ByItself).unwrap();

@@ -11,7 +11,7 @@ use std::{
     thread,
 };
 
-use netsplit_node_shim::image_root::{Layout, Root, remove_layers, trial};
+use netsplit_container::image_root::{Layout, Root, remove_layers, trial};
 use netsplit_testkit::until_some;
 use nix::{
     libc::SIGKILL,

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use netsplit_node_shim::image_root::{Layout, Root};
+use netsplit_container::image_root::{Layout, Root};
 use nix::unistd::geteuid;
 
 /// The time limit for a single step, far above what it takes on an idle machine.

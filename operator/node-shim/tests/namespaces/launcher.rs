@@ -12,16 +12,16 @@ use std::{
     time::SystemTime,
 };
 
-use netsplit_node_shim::{
-    ProcessFault, control,
+use netsplit_container::image_root::{FOLDER_VARIABLE, Layout, Root};
+use netsplit_interposer::frame;
+use netsplit_launcher::{control, subreaper::WITH_LAUNCH_FILE};
+use netsplit_shim_protocol::{
+    ProcessFault,
     exits::{self, Exit},
-    image_root::{FOLDER_VARIABLE, Layout, Root},
-    interposer::frame,
     launch::{Launch, MAIN_PROCESS, RECORDS, Sidecar},
     launch_error::LaunchError,
     processes::{self, Suspension},
     script::{Event, MAX_EVENT_BYTES, Script},
-    subreaper::WITH_LAUNCH_FILE,
 };
 use netsplit_testkit::{until, until_some};
 use nix::{

@@ -7,14 +7,12 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use netsplit_node_shim::{
-    image_root::{Layout, Root},
-    interposer::{
-        CauseKind, Config, Listener,
-        protocol::{Lost, Request, Role, Status},
-    },
-    interposition::{FLAG, STATE},
+use netsplit_container::image_root::{Layout, Root};
+use netsplit_interposer::{
+    CauseKind, Config, Listener,
+    protocol::{Lost, Request, Role, Status},
 };
+use netsplit_shim_protocol::interposition::{FLAG, STATE};
 use netsplit_testkit::until;
 
 use crate::lab::{LIMIT, Lab, as_root_and_as_user, run, write};

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use netsplit_node_shim::image_root::{Layout, Root};
+use netsplit_container::image_root::{Layout, Root};
 
 use crate::lab::{as_root_and_as_user, run, variables, write};
 

@@ -5,12 +5,11 @@ use std::{
     process::{Child, Command},
 };
 
-use netsplit_node_shim::{
+use netsplit_container::kernel;
+use netsplit_shim_protocol::{
     ProcessFault, Request, State,
-    containers::{FLAG, FOLDER_VARIABLE},
     exits::{self, Cause, Exit},
-    kernel,
-    launch::{Launch, Sidecar},
+    launch::{CONTAINERS_VARIABLE, Launch, SIDECAR_FLAG, Sidecar},
     processes,
 };
 use nix::{
@@ -44,8 +43,9 @@ impl Pod {
         fs::write(node.folder.path().join("launch"), launch.encode()).unwrap();
         node.send(Request::Free);
         let mut container = Command::new(SHIM);
-        container.args([FLAG, "app"]).current_dir(&node.folder).env("IMAGE", "app");
-        let container = container.env(FOLDER_VARIABLE, node.folder.path().join("sidecars")).spawn().unwrap();
+        container.args([SIDECAR_FLAG, "app"]).current_dir(&node.folder).env("IMAGE", "app");
+        let container =
+            container.env(CONTAINERS_VARIABLE, node.folder.path().join("sidecars")).spawn().unwrap();
         let pod = Self { node, container };
         pod.node.until_logged(STARTED);
         pod

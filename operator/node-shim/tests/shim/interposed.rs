@@ -7,9 +7,9 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use netsplit_node_shim::{
+use netsplit_interposer::{CauseKind, model::NameRules, protocol::Features};
+use netsplit_shim_protocol::{
     ProcessFault, Request, State,
-    interposer::{CauseKind, model::NameRules, protocol::Features},
     interposition::{Evidence, FLAG, Interposition, STATE, client, read_evidence, socket},
     launch::Launch,
 };

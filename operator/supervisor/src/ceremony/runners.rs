@@ -12,7 +12,8 @@ use netsplit_backend_local::{Container, ISOLATED_COMMAND, LocalBackend, SetupCom
 use netsplit_ceremony::CommandRunner;
 use netsplit_chain_api::CeremonyCommand;
 use netsplit_host::error_chain;
-use netsplit_node_shim::{host_variables, output::printable, usage_text::UsageText};
+use netsplit_launcher::host_variables;
+use netsplit_shim_protocol::{output::printable, usage_text::UsageText};
 
 /// Runs the host's programs.
 pub(super) struct Isolated<'a> {

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use netsplit_node_shim::{interposition::Interposition, launch};
+use netsplit_shim_protocol::{interposition::Interposition, launch};
 
 /// One file of a node.
 #[derive(Clone, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use netsplit_interposer::{
     Client,
     protocol::{DiskFault, MAX_DURATION, Request, Status},
 };
-use netsplit_node_shim::interposition;
+use netsplit_shim_protocol::interposition;
 use tokio::{sync::watch, task::spawn_blocking, time::sleep};
 
 use super::{Applied, CALL_LIMIT, CONNECT_PAUSE, Desired, Transport, poll};

@@ -120,7 +120,7 @@ impl Follower {
             shim,
             setting,
             limitations,
-            scripts: Scripts::new(options.shim.with_file_name(netsplit_node_shim::script::SOCKET)),
+            scripts: Scripts::new(options.shim.with_file_name(netsplit_shim_protocol::script::SOCKET)),
             boot: rand::random(),
             ready,
             started: Instant::now(),

@@ -10,10 +10,11 @@ use std::{
 
 use netsplit_backend::{ProcessFault, interposer::points::Orders};
 use netsplit_links::pod::Version;
-use netsplit_node_shim::{
-    Lease, MAX_LINE, Request, State, Status, cpu_wait, exits, interposition, processes, to_line, upgrade,
-};
 use netsplit_proto::agent::{CrashPoints, LinkTable};
+use netsplit_shim_protocol::{
+    Lease, MAX_LINE, Request, State, Status, cpu_wait, exits, files, interposition, processes, to_line,
+    upgrade,
+};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
     net::UnixStream,
@@ -125,10 +126,10 @@ impl NodeShim {
         };
         let suspensions: Vec<_> = suspensions.into_iter().map(suspension).collect();
         self.suspends_processes = !suspensions.is_empty();
-        processes::replace(&self.folder, upgrade::FILE, upgrade)?;
+        files::replace(&self.folder, upgrade::FILE, upgrade)?;
         // The table of a new operator has no offer, but the launcher may not have read the old one yet.
         if !join.is_empty() {
-            netsplit_node_shim::join::offer(&self.folder, join)?;
+            netsplit_shim_protocol::join::offer(&self.folder, join)?;
         }
         if let Some(CrashPoints { orders, lease_ms }) = crash_points {
             let orders = Orders::decode(orders)?;

@@ -19,7 +19,7 @@ use kube::{
     api::{ListParams, Patch, PatchParams},
 };
 use netsplit_backend::{BackendError, NodeState, NodeStatus, Upgrade};
-use netsplit_node_shim::launch::MAIN_PROCESS;
+use netsplit_shim_protocol::launch::MAIN_PROCESS;
 use netsplit_spec::crd::{SecretRef, SecretValues};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};

@@ -77,7 +77,7 @@ impl CommandContainer {
         words: &[String],
         environment: &[(String, String)],
     ) -> io::Result<()> {
-        self.0.write_all(&netsplit_node_shim::setup::request(folder, words, environment)).await?;
+        self.0.write_all(&netsplit_shim_protocol::setup::request(folder, words, environment)).await?;
         let mut reply = String::new();
         self.0.read_line(&mut reply).await?;
         match reply.strip_suffix('\n') {

@@ -28,8 +28,8 @@ use netsplit_links::{
     pod::{Report, ShapedReport, Version},
     tracker::Tracker,
 };
-use netsplit_node_shim::{cpu_wait::CpuWait, exits::Exit};
 use netsplit_proto::agent as wire;
+use netsplit_shim_protocol::{cpu_wait::CpuWait, exits::Exit};
 use tokio::sync::watch;
 
 pub(super) use self::awaited::Awaited;

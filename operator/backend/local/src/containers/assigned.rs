@@ -3,10 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use netsplit_backend::{BackendError, NodeStatus, Upgrade};
-use netsplit_node_shim::{
-    image_root::wants_own_home,
-    launch::{Launch, MAIN_PROCESS},
-};
+use netsplit_container::home::wants_own_home;
+use netsplit_shim_protocol::launch::{Launch, MAIN_PROCESS};
 use parking_lot::Mutex;
 
 use super::{Container, Containers, Images};
@@ -139,7 +137,7 @@ impl Assigned {
 mod tests {
     use std::io;
 
-    use netsplit_node_shim::launch::Sidecar;
+    use netsplit_shim_protocol::launch::Sidecar;
 
     use super::*;
 

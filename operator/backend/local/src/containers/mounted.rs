@@ -10,11 +10,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use netsplit_node_shim::{
-    image_root::{Entry, Root, remove_layers},
-    interposer::outside_paths,
-    launch::MAIN_PROCESS,
-};
+use netsplit_container::image_root::{Entry, Root, remove_layers};
+use netsplit_interposer::outside_paths;
+use netsplit_shim_protocol::launch::MAIN_PROCESS;
 
 use super::{Container, Site};
 use crate::wire::NodeSpec;

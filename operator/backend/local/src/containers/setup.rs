@@ -6,7 +6,7 @@ use std::{
     process::{ExitStatus, Output, Stdio},
 };
 
-use netsplit_node_shim::image_root::Root;
+use netsplit_container::image_root::Root;
 use serde::{Deserialize, Serialize};
 
 use super::{Container, Site};

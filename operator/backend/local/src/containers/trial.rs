@@ -7,7 +7,7 @@ use std::{
 };
 
 use netsplit_backend::Refusal;
-use netsplit_node_shim::image_root::{self, remove_layers};
+use netsplit_container::image_root::{self, remove_layers};
 use serde::{Deserialize, Serialize};
 
 use super::{Container, Site, overlay::Change};

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use netsplit_node_shim::image_root::FOLDER_VARIABLE;
+use netsplit_container::image_root::FOLDER_VARIABLE;
 
 use super::Node;
 use crate::{

@@ -6,7 +6,7 @@ use netsplit_backend::{
     ProcessFault,
     interposer::{Cause, Client, protocol::DiskFault},
 };
-use netsplit_node_shim::interposition::SOCKET_VARIABLE;
+use netsplit_shim_protocol::interposition::SOCKET_VARIABLE;
 use tokio::{
     runtime::Handle,
     sync::RwLockReadGuard,

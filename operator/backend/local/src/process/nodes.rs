@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, os::fd::OwnedFd, sync::Arc, time::Duration};
 
 use netsplit_backend::NodeStatus;
-use netsplit_node_shim::exits::Cause;
+use netsplit_shim_protocol::exits::Cause;
 use tokio::time::timeout;
 
 use super::Node;

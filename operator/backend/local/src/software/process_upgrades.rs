@@ -7,9 +7,10 @@ use std::{
 };
 
 use netsplit_backend::Upgrade;
-use netsplit_node_shim::{
+use netsplit_shim_protocol::{
+    files,
     launch::{MAIN_PROCESS, RECORDS},
-    processes, upgrade,
+    upgrade,
 };
 
 use super::{Placed, Record};
@@ -36,10 +37,10 @@ pub(super) fn update(placed: &Placed, new: Option<&Upgrade>) -> io::Result<Vec<U
     } else if new.is_some() {
         records.remove(MAIN_PROCESS);
     }
-    processes::replace(&folder, FILE, &serde_json::to_string(&records)?)?;
+    files::replace(&folder, FILE, &serde_json::to_string(&records)?)?;
     let processes = records.iter().map(|(name, record)| (name.clone(), record.to.of_command())).collect();
     let for_launcher = upgrade::Upgrade { processes, ..upgrade::Upgrade::default() };
-    processes::replace(&folder, upgrade::FILE, &for_launcher.encode())?;
+    files::replace(&folder, upgrade::FILE, &for_launcher.encode())?;
     Ok(records.into_values().map(|record| record.to).collect())
 }
 

@@ -1,6 +1,6 @@
 //! Tests of how the agent installs the shim, and of the commands that it sends to it.
 
-use netsplit_node_shim::Answer;
+use netsplit_shim_protocol::Answer;
 use tokio::net::UnixListener;
 
 use super::*;

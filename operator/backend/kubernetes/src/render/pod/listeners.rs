@@ -1,4 +1,4 @@
-//! Makes a listener the first process of a container. See [`netsplit_node_shim::interposition`].
+//! Makes a listener the first process of a container. See [`netsplit_shim_protocol::interposition`].
 //!
 //! As an ancestor of the node's processes, with the same user, it needs no capability to inspect them.
 
@@ -8,10 +8,8 @@ use k8s_openapi::{
     api::core::v1::{Container, EnvVar, EnvVarSource, ResourceFieldSelector},
     apimachinery::pkg::api::resource::Quantity,
 };
-use netsplit_node_shim::{
-    interposer::Config,
-    interposition::{FLAG, Interposition, MEMORY_VARIABLE, STATE},
-};
+use netsplit_interposer::Config;
+use netsplit_shim_protocol::interposition::{FLAG, Interposition, MEMORY_VARIABLE, STATE};
 
 use crate::config::{KubernetesConfig, NODE_FOLDER, SHIM_FOLDER, SHIM_PROGRAM, SIDECAR_PREFIX};
 

@@ -50,7 +50,7 @@ pub fn pull_pod(config: &KubernetesConfig, group: &GroupSpec, name: &str, images
         name: format!("image-{number}"),
         image: Some((*image).to_owned()),
         command: Some(vec![format!("{SHIM_FOLDER}/{SHIM_PROGRAM}")]),
-        args: Some(vec![netsplit_node_shim::setup::EXIT_FLAG.to_owned()]),
+        args: Some(vec![netsplit_shim_protocol::setup::EXIT_FLAG.to_owned()]),
         working_dir: Some("/".to_owned()),
         security_context: Some(SecurityContext { run_as_user: Some(NONROOT), ..restricted() }),
         ..installer(config, group)
@@ -163,7 +163,7 @@ fn containers(config: &KubernetesConfig, group: &GroupSpec, job: &Job<'_>) -> Ve
     containers.extend(job.images.iter().enumerate().map(|(number, image)| Container {
         name: format!("commands-{number}"),
         command: Some(vec![format!("{SHIM_FOLDER}/{SHIM_PROGRAM}")]),
-        args: Some(vec![netsplit_node_shim::setup::FLAG.to_owned(), in_pod::socket(number)]),
+        args: Some(vec![netsplit_shim_protocol::setup::FLAG.to_owned(), in_pod::socket(number)]),
         // The image's own working directory may be closed to this user.
         working_dir: Some(in_pod::WORK_FOLDER.to_owned()),
         security_context: Some(SecurityContext { read_only_root_filesystem: None, ..security.clone() }),

@@ -1,9 +1,9 @@
-//! Adds a container for each sidecar that has its own image. See [`netsplit_node_shim::containers`].
+//! Adds a container for each sidecar that has its own image. `netsplit_container::sidecars` runs in it.
 //!
 //! They are ordinary containers, which every supported kubelet restarts when an upgrade changes their image.
 
 use k8s_openapi::api::core::v1::{Container, EnvVar, PodTemplateSpec};
-use netsplit_node_shim::containers::{FLAG, FOLDER_VARIABLE};
+use netsplit_shim_protocol::launch::{CONTAINERS_VARIABLE, SIDECAR_FLAG};
 
 use super::{LIMITED, NONROOT};
 use crate::config::{NODE_CONTAINER, SHIM_FOLDER, SHIM_PROGRAM, sidecar_container};
@@ -22,7 +22,7 @@ pub(super) fn with_sidecar_containers(
     security.run_as_non_root = Some(*security.run_as_user.get_or_insert(NONROOT) > 0);
     security.run_as_group = Some(NONROOT);
     node.env.get_or_insert_default().push(EnvVar {
-        name: FOLDER_VARIABLE.to_owned(),
+        name: CONTAINERS_VARIABLE.to_owned(),
         value: Some(format!("{SHIM_FOLDER}/sidecars")),
         ..EnvVar::default()
     });
@@ -45,7 +45,7 @@ fn container(node: &Container, name: &str, image: &str) -> Container {
         name: sidecar_container(name),
         image: Some(image.to_owned()),
         command: Some(vec![format!("{SHIM_FOLDER}/{SHIM_PROGRAM}")]),
-        args: Some(vec![FLAG.to_owned(), name.to_owned()]),
+        args: Some(vec![SIDECAR_FLAG.to_owned(), name.to_owned()]),
         ports: None,
         readiness_probe: None,
         resources: Some(resources),

@@ -13,8 +13,8 @@ use netsplit_links::{
     pod::{Inbound, Table, Version},
     probe::{PAIRS, sample},
 };
-use netsplit_node_shim::MAX_LEASE;
 use netsplit_proto::agent as wire;
+use netsplit_shim_protocol::MAX_LEASE;
 
 use super::{
     super::{pairs::Ends, wire as convert},

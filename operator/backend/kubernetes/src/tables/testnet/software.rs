@@ -7,8 +7,8 @@ use std::{
 };
 
 use netsplit_backend::{ProcessFault, ProcessSuspension, Upgrade, interposer::points::Orders};
-use netsplit_node_shim::MAX_LEASE;
 use netsplit_proto::agent as wire;
+use netsplit_shim_protocol::MAX_LEASE;
 
 use super::{TestnetState, ends::lease_left};
 use crate::tables::wire::node as convert;

@@ -11,8 +11,8 @@ use std::{
 use netsplit_backend::{
     BackendError, Evidence, NodeState, NodeStatus, NodeSuspension, ProcessFault, ProcessStatus, Runs,
 };
-use netsplit_node_shim::{Lease, State, Status, exits::Exit};
 use netsplit_proto::agent as wire;
+use netsplit_shim_protocol::{Lease, State, Status, exits::Exit};
 
 use super::{Awaited, TestnetState, bad_lease, ends::lease_left};
 use crate::tables::wire::node as convert;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use netsplit_backend::ProcessFault;
-use netsplit_node_shim::{State, Status, cpu_wait::CpuWait};
 use netsplit_proto::agent::{self as wire, node_hold::What, node_report};
+use netsplit_shim_protocol::{State, Status, cpu_wait::CpuWait};
 
 use super::WireError;
 
