@@ -35,7 +35,8 @@ use std::process::ExitCode;
 use anyhow::{Context as _, Result};
 use clap::Parser;
 use netsplit_backend_local::{
-    AGENT_COMMAND, ORPHAN_KILLER_COMMAND, SANDBOX_COMMAND, run_agent, run_orphan_killer, run_sandbox,
+    AGENT_COMMAND, LAUNCH_COMMAND, ORPHAN_KILLER_COMMAND, SANDBOX_COMMAND, run_agent, run_launcher,
+    run_orphan_killer, run_sandbox,
 };
 
 use crate::cometbft::baseline::Source;
@@ -71,6 +72,10 @@ fn main() -> ExitCode {
         Some(SANDBOX_COMMAND) => run_sandbox().map_err(anyhow::Error::from),
         Some(AGENT_COMMAND) => run_agent().map_err(anyhow::Error::from),
         Some(ORPHAN_KILLER_COMMAND) => run_orphan_killer().map_err(anyhow::Error::from),
+        Some(LAUNCH_COMMAND) => match run_launcher(&std::env::args().skip(3).collect::<Vec<_>>()) {
+            Ok(code) => return code.into(),
+            Err(error) => Err(error.into()),
+        },
         Some(chains::NODE_COMMAND) => chains::run_node(&std::env::args().nth(2).unwrap_or_default()),
         Some(cosmos::node::COMMAND) => cosmos::node::run(),
         Some(interposer::CLOCK_COMMAND) => interposer::time_the_clock(),

@@ -124,7 +124,10 @@ fn stop(lab: &Lab, trials: &[Trial], lease: Duration, wrong: &mut Vec<String>) -
 }
 
 fn signal(lab: &Lab, signal: Signal) {
-    for process in lab.processes().iter().filter(|process| process.kind != Kind::Node) {
+    // A killed launcher would end its node, which has to end without that help.
+    for process in
+        lab.processes().iter().filter(|process| !matches!(process.kind, Kind::Node | Kind::Launcher))
+    {
         kill(process.pid, signal);
     }
 }

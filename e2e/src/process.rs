@@ -26,6 +26,8 @@ pub enum Kind {
     OrphanKiller,
     /// The seccomp listener of a node.
     Listener,
+    /// The parent of a node.
+    Launcher,
     Node,
     /// The command line, or a command that `exec` runs.
     Other,
@@ -42,6 +44,7 @@ impl Kind {
             Some("__watchdog") => Self::Watchdog,
             Some("__orphan-killer") => Self::OrphanKiller,
             Some("__listener") => Self::Listener,
+            Some("__launch") => Self::Launcher,
             _ => Self::Other,
         })
     }

@@ -117,7 +117,11 @@ mod extended {
             assert!(printed.contains("first block final"), "before {order:?}: {printed}");
             lab.ok(&["split", "validator-0,validator-1", "validator-2,validator-3"]);
             let all = lab.processes();
-            assert_eq!(all.len(), 8, "supervisor, sandbox, agent, sweeper, four nodes: {all:#?}");
+            assert_eq!(
+                all.len(),
+                12,
+                "supervisor, sandbox, agent, sweeper, four nodes with launchers: {all:#?}"
+            );
             for kind in order {
                 for process in all.iter().filter(|process| process.kind == *kind) {
                     kill(process.pid, Signal::SIGKILL);

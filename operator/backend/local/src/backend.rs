@@ -29,7 +29,10 @@ use netsplit_links::{
     frame::{self, Assembly},
     shape::LinkEntry,
 };
-use netsplit_shim_protocol::{interposition::write_orders, launch::RECORDS};
+use netsplit_shim_protocol::{
+    interposition::write_orders,
+    launch::{GRACE, RECORDS},
+};
 use parking_lot::Mutex;
 use tokio::{
     net::TcpStream,
@@ -39,7 +42,7 @@ use tokio::{
 };
 
 use super::{
-    LAUNCH_COMMAND, SANDBOX_COMMAND,
+    SANDBOX_COMMAND,
     client::{Client, io_error, unexpected},
     config::LocalConfig,
     containers::{Assigned, Containers, LAYERS, SETUP_LAYERS},
@@ -157,7 +160,7 @@ impl LocalBackend {
         self.uplink.is_ok().then(|| self.network.number())
     }
 
-    /// Limits [`Backend::stop`] to one grace period in total. This is meant for a testnet whose data is about
+    /// Limits [`Backend::stop`] to the default grace period in total. This is meant for a testnet whose data is about
     /// to be deleted.
     pub fn hurry(&self) {
         self.is_hurried.store(true, Ordering::Relaxed);
@@ -209,24 +212,23 @@ impl LocalBackend {
         let name = &artifacts.node;
         let launch = artifacts.launch();
         let command = match artifacts.command.split_first() {
-            // `/proc/self/exe` is the sandbox's own program, even if its file has been replaced.
-            _ if launch.is_some() => vec!["/proc/self/exe".to_owned(), LAUNCH_COMMAND.to_owned()],
-            Some((program, arguments)) => [&[self.find_program(program)?], arguments].concat(),
+            _ if launch.is_some() => None,
+            Some((program, arguments)) => Some([&[self.find_program(program)?], arguments].concat()),
             None => return Err(BackendError::Invalid(format!("{name} has no command"))),
         };
         let directory = self.directory(name)?;
         let environment = artifacts.environment.clone();
         let address = self.places.lock().address(name)?;
         let is_changed = write_files(&directory, artifacts)?;
-        let own = launch.as_ref().map_or(&command, |launch| &launch.command);
+        let own = command.clone().or_else(|| Some(launch.as_ref()?.command.clone())).unwrap_or_default();
         let program = own.first().cloned().unwrap_or_default();
         let sidecars = launch.iter().flat_map(|launch| &launch.sidecars).map(|sidecar| &sidecar.command);
-        let commands = [own].into_iter().chain(sidecars).cloned().collect();
+        let commands = [&own].into_iter().chain(sidecars).cloned().collect();
         let names = launch.iter().flat_map(|launch| &launch.sidecars).map(|sidecar| sidecar.name.clone());
         let images = match (&self.containers, &launch) {
             (Some(containers), Some(launch)) => containers.place(name, launch)?,
             (Some(_), None) => {
-                return Err(BackendError::Invalid(format!("{name} needs a launcher to run in an image")));
+                return Err(BackendError::Invalid(format!("{name} needs a launch file to run in an image")));
             }
             (None, _) => BTreeMap::new(),
         };
@@ -236,7 +238,6 @@ impl LocalBackend {
             Some(containers) => containers.restore(name, &upgrade, &of_processes)?,
             None => Containers::new(),
         };
-        let has_launcher = launch.is_some();
         let shutdown_limit = launch.unwrap_or_default().shutdown_limit();
         Ok(NodeSpec {
             name: name.clone(),
@@ -250,7 +251,6 @@ impl LocalBackend {
             startup: Startup {
                 command,
                 environment,
-                has_launcher,
                 program,
                 upgrade,
                 containers,
@@ -390,13 +390,7 @@ impl Backend for LocalBackend {
             Some((spec.name.clone(), Recipient::of(artifacts, &spec.directory)?))
         };
         self.settings.place(nodes.iter().zip(&specs).filter_map(recipient).collect());
-        self.done(Request::Start {
-            network: self.network,
-            uplink: self.uplink.is_ok(),
-            nodes: specs,
-            grace: self.config.grace,
-        })
-        .await
+        self.done(Request::Start { network: self.network, uplink: self.uplink.is_ok(), nodes: specs }).await
     }
 
     async fn nodes(&self) -> Result<Vec<NodeStatus>, BackendError> {
@@ -502,7 +496,7 @@ impl Backend for LocalBackend {
     }
 
     async fn restart(&self, node: &str) -> Result<(), BackendError> {
-        self.done(Request::Restart { node: node.to_owned(), grace: self.config.grace }).await
+        self.done(Request::Restart { node: node.to_owned() }).await
     }
 
     async fn upgrade(&self, nodes: &[String], to: &Upgrade) -> Result<(), BackendError> {
@@ -540,9 +534,8 @@ impl Backend for LocalBackend {
         {
             tracing::warn!("the next testnet may get other addresses: {}", error_chain(&error));
         }
-        let grace = self.config.grace;
-        let limit = self.is_hurried.load(Ordering::Relaxed).then_some(grace);
-        self.done(Request::Stop { grace, limit }).await?;
+        let limit = self.is_hurried.load(Ordering::Relaxed).then_some(GRACE);
+        self.done(Request::Stop { limit }).await?;
         timeout(HELLO_TIMEOUT, self.gone())
             .await
             .map_err(|_| BackendError::Failed("the sandbox did not end".to_owned()))?;

@@ -4,7 +4,6 @@ use std::{
     io,
     path::{Path, PathBuf},
     sync::Arc,
-    time::Duration,
 };
 
 use netsplit_links::{Family, PeerPorts};
@@ -21,9 +20,6 @@ pub struct LocalConfig {
     pub exe: PathBuf,
     /// The directories that are searched before `PATH` for a node's program that has no `/`.
     pub program_dirs: Vec<PathBuf>,
-    /// The time from SIGTERM to SIGKILL for a node without a launcher, and for all nodes after
-    /// [`LocalBackend::hurry`](super::LocalBackend::hurry).
-    pub grace: Duration,
     /// The IP family of the nodes' addresses.
     pub family: Family,
     /// The number of the preferred address block, which is used when the testnet runs as root.
@@ -35,7 +31,7 @@ pub struct LocalConfig {
 
 impl LocalConfig {
     /// Creates the default configuration. It uses the running program, searches that program's directory for
-    /// node programs, and has a grace period of 5 s, IPv4 and the first address block.
+    /// node programs, and has IPv4 and the first address block.
     pub fn new(state_dir: PathBuf) -> io::Result<Self> {
         let exe = std::env::current_exe()?;
         let program_dirs = exe.parent().map(Path::to_path_buf).into_iter().collect();
@@ -43,7 +39,6 @@ impl LocalConfig {
             state_dir,
             exe,
             program_dirs,
-            grace: Duration::from_secs(5),
             family: Family::V4,
             block: 0,
             ports: PeerPorts::default(),

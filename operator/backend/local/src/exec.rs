@@ -64,8 +64,11 @@ pub(super) async fn exec(
 pub(super) async fn subreaper(node: &Node, mut fds: Vec<OwnedFd>) -> Result<(), String> {
     let socket = fds.pop().ok_or("a script needs a socket")?;
     let startup = node.startup();
-    let [kind, value] =
-        if startup.has_launcher { [WITH_LAUNCH_FILE, LAUNCH_FILE] } else { [WITH_PROGRAM, &startup.program] };
+    let [kind, value] = if startup.command.is_none() {
+        [WITH_LAUNCH_FILE, LAUNCH_FILE]
+    } else {
+        [WITH_PROGRAM, &startup.program]
+    };
     let mut command =
         node.command(&["/proc/self/exe", SCRIPT_COMMAND, "--", kind, value].map(str::to_owned))?;
     command.env(upgrade::VARIABLE, startup.upgrade.of_command().encode());

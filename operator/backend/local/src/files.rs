@@ -44,10 +44,6 @@ pub(super) fn begins_with(file: &Path, bytes: &[u8]) -> bool {
     fs::File::open(file).and_then(|mut opened| opened.read_exact(&mut start)).is_ok() && start == bytes
 }
 
-pub(super) fn is_script(program: &Path) -> bool {
-    is_program(program) && begins_with(program, SHEBANG)
-}
-
 pub(super) fn is_file_name(name: &str) -> bool {
     !name.is_empty() && Path::new(name).components().eq([Component::Normal(name.as_ref())])
 }

@@ -5,6 +5,7 @@
 //! - The *supervisor* owns the [`LocalBackend`] and stays in the host's network.
 //! - The *sandbox* ([`run_sandbox`]) runs in the hub's namespace and owns the namespaces and processes of
 //!   nodes. Without root it is the first process of a user namespace.
+//! - A *launcher* ([`run_launcher`]) is the child of the sandbox that starts and shuts down one node.
 //! - The *link agent* ([`run_agent`]) is a child of the sandbox, which restarts it when it dies.
 //! - The *watchdog* ([`run_watchdog`]), another child, starts when a node is first paused. It resumes paused
 //!   nodes when the sandbox hangs.
@@ -148,14 +149,16 @@ pub fn run_subreaper(arguments: &[String]) -> Result<(), LocalError> {
 /// Runs a node until it exits, and returns its exit code. If `command` is empty, the launch file in the
 /// current directory is used.
 pub fn run_launcher(command: &[String]) -> Result<u8, LocalError> {
-    let ended = if command.is_empty() {
-        netsplit_launcher::run(netsplit_backend::LAUNCH_FILE.as_ref(), |edits, file| {
-            Ok(netsplit_patch::apply_encoded(edits, file))
-        })
-    } else {
-        netsplit_launcher::run_command(command)
-    };
-    ended.map_err(|error| LocalError::Launch(error.message))
+    if command.is_empty() {
+        let patch = |edits: &[u8], file: &[u8]| Ok(netsplit_patch::apply_encoded(edits, file));
+        let ended = netsplit_launcher::run(netsplit_backend::LAUNCH_FILE.as_ref(), patch);
+        return ended.map_err(|error| LocalError::Launch(error.message));
+    }
+    // The sandbox recognizes a program that cannot start by this code.
+    Ok(netsplit_launcher::run_command(command).unwrap_or_else(|error| {
+        netsplit_shim_protocol::node_log::say(&error.message);
+        error.code
+    }))
 }
 
 /// Replaces this process with a command that runs in a network without any links. Returns only if that fails.

@@ -1,7 +1,7 @@
 //! Limits the size of the nodes' logs.
 //!
-//! A node, or its launcher, writes directly into the file, so the log does not depend on this process. A file
-//! that is too large is copied to `NAME.log.1` and truncated, and the node continues to append. Lines written
+//! A node's launcher writes directly into the file, so the log does not depend on this process. A file
+//! that is too large is copied to `NAME.log.1` and truncated, and the launcher continues to append. Lines written
 //! between the end of the copy and the truncation are lost. That window lasts a few microseconds, and occurs
 //! once per [`LIMIT`] bytes.
 

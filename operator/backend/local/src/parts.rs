@@ -40,7 +40,7 @@ impl Parts for LocalBackend {
     }
 
     async fn set_nodes(&self, suspensions: Vec<NodeSuspension>, lease: Duration) -> Result<(), BackendError> {
-        self.done(Request::SetNodes { suspensions, lease, grace: self.config.grace }).await
+        self.done(Request::SetNodes { suspensions, lease }).await
     }
 
     async fn set_settings(&self, settings: Settings, lease: Duration) -> Result<(), BackendError> {

@@ -14,13 +14,15 @@ use std::{
     time::Duration,
 };
 
-use netsplit_backend::{ExecExit, NodeSignal, NodeState, NodeStatus, ProcessFault, Runs, Upgrade};
+use netsplit_backend::{NodeSignal, NodeState, NodeStatus, ProcessFault, Runs, Upgrade};
 use netsplit_container::kernel::is_stopped;
-use netsplit_launcher::{control, direct_output::DirectOutput, folder};
+use netsplit_launcher::{control, folder};
 use netsplit_shim_protocol::{
     FaultAction,
-    exits::{self, Cause, Journal},
-    launch, processes, upgrade,
+    exits::{self, Cause},
+    launch,
+    launch_error::LaunchError,
+    processes, upgrade,
 };
 use nix::{
     sys::signal::{Signal, killpg},
@@ -33,7 +35,6 @@ pub(super) use self::nodes::Nodes;
 use super::{
     LAUNCH_COMMAND,
     containers::{Container, Mounted},
-    files::is_script,
     listener::NodeListener,
     spawn::{Group, confine},
     wire::{Failure, NodeSpec, Startup},
@@ -41,7 +42,6 @@ use super::{
 
 /// The maximum time from SIGKILL to the exit of a process.
 const KILL_LIMIT: Duration = Duration::from_secs(5);
-const GROUP_POLL: Duration = Duration::from_millis(10);
 
 /// One node: its namespace, and its current process.
 #[derive(Debug)]
@@ -58,11 +58,8 @@ pub(super) struct Node {
 
 #[derive(Debug)]
 struct Current {
-    /// The id of the latest process, which leads the node's process group.
+    /// The id of the latest launcher, which leads the node's process group.
     pid: Option<u32>,
-    /// Whether that process is a launcher, which shuts the node down and records its exits.
-    is_launcher: bool,
-    output: DirectOutput,
     restarts: u32,
     /// The command and environment of the next process.
     startup: Startup,
@@ -89,8 +86,6 @@ impl Node {
             namespace,
             current: Mutex::new(Current {
                 pid: None,
-                is_launcher: false,
-                output: DirectOutput::default(),
                 restarts: 0,
                 startup: spec.startup.clone(),
                 runs: Runs::default(),
@@ -111,9 +106,7 @@ impl Node {
 
     fn status(&self) -> NodeStatus {
         let current = self.current.lock();
-        let pid = current.pid.map(|pid| Pid::from_raw(pid.cast_signed()));
-        let pid =
-            pid.map(|pid| if current.is_launcher { control::node_pid(pid, &self.records()) } else { pid });
+        let pid = current.pid.map(|pid| control::node_pid(Pid::from_raw(pid.cast_signed()), &self.records()));
         NodeStatus {
             name: self.spec.name.clone(),
             state: current.state.borrow().clone(),
@@ -170,7 +163,7 @@ impl Node {
         before != suspension
     }
 
-    /// Starts the program. A failure is also stored as the node's state.
+    /// Starts the launcher. A failure is also stored as the node's state.
     async fn spawn(self: &Arc<Self>) -> Result<(), String> {
         let _power = self.keep_power().await;
         let startup = self.mount_containers().await;
@@ -193,38 +186,21 @@ impl Node {
             .map_err(|error| cannot(&format!("open {}", spec.log.display()), &error))?;
         let errors = log.try_clone().map_err(|error| cannot("share the log", &error))?;
         let upgrade = startup.upgrade.of_command();
-        let mut words =
-            if startup.has_launcher { startup.command } else { upgrade.command(&startup.command) };
-        // A launcher tracks the children of a start script, and attaches a node to its listener. Other programs
-        // run without one, which saves memory.
-        let is_wrapped = !startup.has_launcher
-            && (startup.interposed.is_some()
-                || words.first().is_some_and(|program| is_script(&spec.directory.join(program))));
-        if is_wrapped {
-            words = ["/proc/self/exe", LAUNCH_COMMAND, "--"]
-                .map(str::to_owned)
-                .into_iter()
-                .chain(words)
-                .collect();
-        }
-        let is_launcher = startup.has_launcher || is_wrapped;
-        let mut command = self.command(&words)?;
-        if startup.has_launcher {
-            command.env(upgrade::VARIABLE, upgrade.encode());
-        } else {
-            command.envs(upgrade.environment);
-        }
-        if is_launcher {
-            command.env(processes::FOLDER_VARIABLE, self.records());
-            self.pass_listener(&mut command);
-        }
-        let output = DirectOutput::begin(&spec.log);
+        // `/proc/self/exe` is the sandbox's own program, even if its file has been replaced.
+        let mut command = self.command(&["/proc/self/exe", LAUNCH_COMMAND].map(str::to_owned))?;
+        // A launcher that reads a launch file applies the upgrade itself.
+        match &startup.command {
+            Some(words) => command.arg("--").args(upgrade.command(words)).envs(upgrade.environment),
+            None => command.env(upgrade::VARIABLE, upgrade.encode()),
+        };
+        command.env(processes::FOLDER_VARIABLE, self.records());
+        self.pass_listener(&mut command);
         command.stdin(Stdio::null()).stdout(log).stderr(errors);
         let namespace = self.namespace.try_clone().map_err(|error| cannot("share the namespace", &error))?;
         confine(&mut command, namespace, Group::Own);
         let mut child = tokio::process::Command::from(command)
             .spawn()
-            .map_err(|error| cannot(&format!("start {:?}", words[0]), &error))?;
+            .map_err(|error| cannot("start the launcher", &error))?;
         {
             let mut current = self.current.lock();
             // The count changes together with the state, so that no status shows a restarted node with its
@@ -240,50 +216,42 @@ impl Node {
             if let Some(container) = startup.containers.get(launch::MAIN_PROCESS) {
                 container.describe(&mut current.runs);
             }
-            current.is_launcher = is_launcher;
-            current.output = output;
             current.ending = None;
             current.state.send_replace(NodeState::Running);
         }
         let node = Arc::clone(self);
-        let pid = child.id();
+        let launcher = child.id().map(|pid| Pid::from_raw(pid.cast_signed()));
+        let has_launch_file = startup.command.is_none();
         tokio::spawn(async move {
             let state = match child.wait().await {
-                Ok(status) => {
-                    node.record_exit(status);
-                    let ExecExit { code, signal } = exit(status);
-                    NodeState::Exited { code, signal }
+                Ok(status)
+                    if !has_launch_file && launcher.is_some_and(|pid| node.has_not_started(pid, status)) =>
+                {
+                    let program = &node.current.lock().runs.program;
+                    NodeState::Failed {
+                        reason: format!("cannot start {program:?} for {}: see its log", node.name()),
+                    }
                 }
+                Ok(status) => NodeState::Exited { code: status.code(), signal: status.signal() },
                 Err(error) => NodeState::Failed { reason: format!("cannot wait for the process: {error}") },
             };
-            node.end_group(pid).await;
+            if let Err(error) = exits::account_for_launcher(&node.records()) {
+                tracing::warn!(node = node.spec.name, %error, "cannot record the exit of a node");
+            }
+            // The group is empty unless the launcher was killed.
+            if let Some(group) = launcher {
+                killpg(group, Signal::SIGKILL).ok();
+            }
             node.current.lock().state.send_replace(state);
         });
         Ok(())
     }
 
-    fn record_exit(&self, status: ExitStatus) {
-        let current = self.current.lock();
-        let cause = current.ending.unwrap_or(Cause::ByItself);
-        let recorded = if current.is_launcher {
-            exits::account_for_launcher(&self.records())
-        } else {
-            current.output.exit(status, cause).and_then(|exit| Journal::new(Some(&self.records())).add(exit))
-        };
-        if let Err(error) = recorded {
-            tracing::warn!(node = self.spec.name, %error, "cannot record the exit of a node");
-        }
-    }
-
-    /// Kills the rest of the process group after the node's first process has exited. Without a launcher, the
-    /// children may still be shutting down gracefully, and are waited for.
-    async fn end_group(&self, leader: Option<u32>) {
-        let Some(group) = leader.map(|pid| Pid::from_raw(pid.cast_signed())) else { return };
-        while self.current.lock().awaits_children() && killpg(group, None).is_ok() {
-            tokio::time::sleep(GROUP_POLL).await;
-        }
-        // Usually the group is empty.
-        killpg(group, Signal::SIGKILL).ok();
+    /// Returns whether a launcher has exited because it could not start the node's program. A node that has run may
+    /// have the same exit code, but its launcher has then reported its process.
+    fn has_not_started(&self, launcher: Pid, status: ExitStatus) -> bool {
+        let codes = [LaunchError::NOT_STARTED, LaunchError::NOT_FOUND].map(|code| Some(i32::from(code)));
+        codes.contains(&status.code()) && control::node_pid(launcher, &self.records()) == launcher
     }
 
     /// Builds a command that runs on the host, with the node's directory and environment.
@@ -301,7 +269,7 @@ impl Node {
         *self.current.lock().state.borrow() == NodeState::Running
     }
 
-    /// Sends a signal to the program and the children in its group; returns `false` if there is no process.
+    /// Sends a signal to the launcher and the processes in its group; returns `false` if there is no process.
     fn kill(&self, signal: Signal) -> Result<bool, String> {
         self.send(|leader| killpg(leader, signal))
     }
@@ -326,24 +294,13 @@ impl Node {
             return Ok(self.is_running());
         }
         self.current.lock().ending = Some(Cause::Shutdown);
-        if self.current.lock().is_launcher {
-            return self.send(control::stop);
-        }
-        self.send(|leader| {
-            self.current.lock().output.begin_shutdown(leader);
-            killpg(leader, Signal::SIGTERM)?;
-            // A stopped process handles SIGTERM only after it resumes.
-            killpg(leader, Signal::SIGCONT)
-        })
+        self.send(control::stop)
     }
 
     /// Kills the node without waiting for its exit. Returns `false` if there is no process.
     fn request_kill(&self) -> Result<bool, String> {
         self.current.lock().ending = Some(Cause::Killed);
-        if self.current.lock().is_launcher {
-            return self.send(|launcher| control::kill(launcher, &self.records()));
-        }
-        self.kill(Signal::SIGKILL)
+        self.send(|launcher| control::kill(launcher, &self.records()))
     }
 
     /// Waits up to `limit` for the process to exit, and returns whether it did.
@@ -352,27 +309,20 @@ impl Node {
         timeout(limit, state.wait_for(|state| *state != NodeState::Running)).await.is_ok()
     }
 
-    /// Shuts the node down. A launcher has a grace period of its own for each process.
-    async fn end(&self, grace: Duration) -> Result<(), String> {
+    /// Shuts the node down. The launcher gives each process its grace period, so this limit only ends a launcher that
+    /// hangs.
+    async fn end(&self) -> Result<(), String> {
         self.request_shutdown()?;
-        let limit = {
-            let current = self.current.lock();
-            if current.is_launcher { current.startup.shutdown_limit } else { grace }
-        };
-        if self.ends_within(limit).await { Ok(()) } else { self.kill_group(Cause::GraceExpired).await }
+        let limit = self.current.lock().startup.shutdown_limit;
+        if self.ends_within(limit).await { Ok(()) } else { self.kill_group().await }
     }
 
     /// Shuts the node down, and kills it if that takes longer than `after_ms`.
-    async fn interrupt(&self, after_ms: u64, grace: Duration) -> Result<(), String> {
+    async fn interrupt(&self, after_ms: u64) -> Result<(), String> {
         let Some(pid) = self.current.lock().running() else { return Ok(()) };
-        let limit = Duration::from_millis(after_ms);
-        if self.current.lock().is_launcher {
-            control::limit_shutdown(Pid::from_raw(pid.cast_signed()), &self.records(), after_ms)
-                .map_err(|error| format!("cannot limit the shutdown of {}: {error}", self.spec.name))?;
-        } else if limit < grace && self.request_shutdown()? && !self.ends_within(limit).await {
-            return self.crash().await;
-        }
-        self.end(grace).await
+        control::limit_shutdown(Pid::from_raw(pid.cast_signed()), &self.records(), after_ms)
+            .map_err(|error| format!("cannot limit the shutdown of {}: {error}", self.spec.name))?;
+        self.end().await
     }
 
     /// Kills the node at once, as a crash would.
@@ -383,7 +333,7 @@ impl Node {
             return Ok(());
         }
         let launcher = self.current.lock().pid.map(|pid| Pid::from_raw(pid.cast_signed()));
-        self.kill_group(Cause::Killed).await?;
+        self.kill_group().await?;
         if let Some(Err(error)) =
             launcher.map(|pid| control::account_for_late_kill(pid, &self.records(), asked_at))
         {
@@ -392,9 +342,9 @@ impl Node {
         Ok(())
     }
 
-    /// Sends SIGKILL to all processes, including a launcher.
-    async fn kill_group(&self, cause: Cause) -> Result<(), String> {
-        self.current.lock().ending = Some(cause);
+    /// Sends SIGKILL to all processes, including the launcher.
+    async fn kill_group(&self) -> Result<(), String> {
+        self.current.lock().ending = Some(Cause::Killed);
         if self.kill(Signal::SIGKILL)? && !self.ends_within(KILL_LIMIT).await {
             return Err(format!("{} did not end within 5 s of SIGKILL", self.spec.name));
         }
@@ -403,24 +353,16 @@ impl Node {
 }
 
 impl Current {
-    fn awaits_children(&self) -> bool {
-        !self.is_launcher && self.ending == Some(Cause::Shutdown)
-    }
-
     /// Returns the id of the running process. The kernel does not reuse it before the exit has been observed.
     fn running(&self) -> Option<u32> {
         self.pid.filter(|_| *self.state.borrow() == NodeState::Running)
     }
 }
 
-fn exit(status: ExitStatus) -> ExecExit {
-    ExecExit { code: status.code(), signal: status.signal() }
-}
-
-pub(super) async fn restart(node: &Arc<Node>, grace: Duration) -> Result<(), Failure> {
+pub(super) async fn restart(node: &Arc<Node>) -> Result<(), Failure> {
     let _changing = node.changing.lock().await;
     ensure_not_suspended(node)?;
-    node.end(grace).await.map_err(Failure::Failed)?;
+    node.end().await.map_err(Failure::Failed)?;
     node.spawn().await.map_err(Failure::Failed)
 }
 
@@ -448,7 +390,7 @@ pub(super) fn signal(node: &Node, signal: NodeSignal) -> Result<(), Failure> {
 
 /// Brings the process into the state that its suspension requires, or lets it run if there is none. If
 /// several calls are waiting, the first one applies the newest suspension.
-pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Failure> {
+pub(super) async fn settle(node: &Arc<Node>) -> Result<(), Failure> {
     // A shutdown keeps the lock for as long as it takes, and a kill must not wait for that.
     node.finish_power_loss().await.map_err(Failure::Failed)?;
     let is_to_be_killed = node.current.lock().suspension == Some(ProcessFault::Killed);
@@ -467,15 +409,15 @@ pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Fail
         let ended = match action {
             FaultAction::Kill | FaultAction::PowerOff { .. } => node.crash().await,
             FaultAction::AwaitExit => node.kill(Signal::SIGCONT).map(drop),
-            FaultAction::ShutDownAndKill { after_ms } => node.interrupt(after_ms, grace).await,
-            _ => node.end(grace).await,
+            FaultAction::ShutDownAndKill { after_ms } => node.interrupt(after_ms).await,
+            _ => node.end().await,
         };
         return ended.map_err(Failure::Failed);
     }
     // A process that exited by itself stays down, as it would without a fault.
     if std::mem::take(&mut node.current.lock().needs_restart) {
         // A process that was expected to fail may still run.
-        node.end(grace).await.map_err(Failure::Failed)?;
+        node.end().await.map_err(Failure::Failed)?;
         if std::mem::take(&mut node.current.lock().needs_wipe) {
             let cannot =
                 |error| Failure::Failed(format!("cannot delete the data of {}: {error}", node.spec.name));

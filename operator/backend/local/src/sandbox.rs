@@ -163,8 +163,8 @@ impl Sandbox {
         fds: Vec<OwnedFd>,
     ) -> Result<(Response, Vec<OwnedFd>), Failure> {
         let response = match request {
-            Request::Start { network, uplink, nodes, grace } => {
-                self.start(network, uplink, nodes, grace).await.map(|()| Response::Done)?
+            Request::Start { network, uplink, nodes } => {
+                self.start(network, uplink, nodes).await.map(|()| Response::Done)?
             }
             Request::Nodes => Response::Nodes(self.nodes.lock().await.statuses()),
             Request::Connect { address, port } => {
@@ -179,10 +179,9 @@ impl Sandbox {
                 self.agents.set_links(update).await.map(|()| Response::Done).map_err(Failure::Failed)?
             }
             Request::Links => self.agents.links().await.map(Response::Links).map_err(Failure::Failed)?,
-            Request::SetNodes { suspensions, lease, grace } => {
-                let changed =
-                    self.suspensions.set_desired(&*self.nodes.lock().await, suspensions, lease, grace)?;
-                self.suspensions.settle(changed, grace).await.map(|()| Response::Done)?
+            Request::SetNodes { suspensions, lease } => {
+                let changed = self.suspensions.set_desired(&*self.nodes.lock().await, suspensions, lease)?;
+                self.suspensions.settle(changed).await.map(|()| Response::Done)?
             }
             Request::Renew => {
                 // Suspensions are renewed first, since the link agent may be slow. If one renewal fails, the
@@ -209,9 +208,9 @@ impl Sandbox {
                 let node = self.nodes.lock().await.get(&node)?;
                 process::signal(&node, signal).map(|()| Response::Done)?
             }
-            Request::Restart { node, grace } => {
+            Request::Restart { node } => {
                 let node = self.nodes.lock().await.get(&node)?;
-                process::restart(&node, grace).await.map(|()| Response::Done)?
+                process::restart(&node).await.map(|()| Response::Done)?
             }
             Request::Upgrade { nodes, to } => {
                 let known = self.nodes.lock().await;
@@ -236,8 +235,8 @@ impl Sandbox {
                 let ended = self.ceremony.lock().await.run(*command, layers).await;
                 ended.map(Response::SetupEnded).map_err(Failure::Failed)?
             }
-            Request::Stop { grace, limit } => {
-                let ended = self.nodes.lock().await.end_all(grace, limit).await;
+            Request::Stop { limit } => {
+                let ended = self.nodes.lock().await.end_all(limit).await;
                 if let Some(orphan_killer) = self.orphan_killer.lock().await.take()
                     && let Err(error) = orphan_killer.finish().await
                 {
@@ -260,13 +259,7 @@ impl Sandbox {
         orphan_killer.insert(running).add(namespace.as_fd())
     }
 
-    async fn start(
-        &self,
-        network: Network,
-        uplink: bool,
-        specs: Vec<NodeSpec>,
-        grace: Duration,
-    ) -> Result<(), Failure> {
+    async fn start(&self, network: Network, uplink: bool, specs: Vec<NodeSpec>) -> Result<(), Failure> {
         self.ceremony.lock().await.end();
         let mut nodes = self.nodes.lock().await;
         let failed = |error: topology::TopologyError| Failure::Failed(error_chain(&error));
@@ -299,7 +292,7 @@ impl Sandbox {
             self.agents.add_nodes(shared).await.map_err(Failure::Failed)?;
             tokio::spawn(logs::rotate_periodically(new_logs));
         }
-        nodes.run_only(&specs, grace).await
+        nodes.run_only(&specs).await
     }
 }
 

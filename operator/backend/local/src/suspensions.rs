@@ -36,7 +36,6 @@ pub(super) struct Suspensions {
 struct ActiveFaults {
     nodes: Vec<Arc<Node>>,
     lease: Lease,
-    grace: Duration,
 }
 
 impl Suspensions {
@@ -47,7 +46,6 @@ impl Suspensions {
         nodes: &Nodes,
         suspensions: Vec<NodeSuspension>,
         lasts: Duration,
-        grace: Duration,
     ) -> Result<Vec<Arc<Node>>, Failure> {
         for NodeSuspension { node, fault } in &suspensions {
             let found = nodes.get(node)?;
@@ -67,16 +65,15 @@ impl Suspensions {
         let suspended: Vec<_> =
             nodes.iter().filter(|node| wanted.contains_key(node.name())).cloned().collect();
         let lease = Lease::new(lasts, Instant::now());
-        *self.active.lock() =
-            (!suspended.is_empty()).then_some(ActiveFaults { nodes: suspended, lease, grace });
+        *self.active.lock() = (!suspended.is_empty()).then_some(ActiveFaults { nodes: suspended, lease });
         self.changed.notify_one();
         Ok(changed)
     }
 
     /// Brings nodes into their desired state. The watchdog is sent the nodes to pause before they are paused.
-    pub(super) async fn settle(&self, nodes: Vec<Arc<Node>>, grace: Duration) -> Result<(), Failure> {
+    pub(super) async fn settle(&self, nodes: Vec<Arc<Node>>) -> Result<(), Failure> {
         self.watch()?;
-        settle_all(nodes, grace).await?;
+        settle_all(nodes).await?;
         // A node that was down has a new process now.
         self.watch()
     }
@@ -133,7 +130,7 @@ impl Suspensions {
             for node in &ended.nodes {
                 node.set_suspension(None);
             }
-            if let Err(failure) = settle_all(ended.nodes, ended.grace).await {
+            if let Err(failure) = settle_all(ended.nodes).await {
                 error!(?failure, "cannot release a node");
             }
         }
@@ -141,8 +138,8 @@ impl Suspensions {
 }
 
 /// Settles all nodes concurrently. Each has its own task, which continues if the caller is cancelled.
-async fn settle_all(nodes: Vec<Arc<Node>>, grace: Duration) -> Result<(), Failure> {
-    let settled = nodes.into_iter().map(|node| tokio::spawn(async move { settle(&node, grace).await }));
+async fn settle_all(nodes: Vec<Arc<Node>>) -> Result<(), Failure> {
+    let settled = nodes.into_iter().map(|node| tokio::spawn(async move { settle(&node).await }));
     // After a timeout, the tasks continue, and their result is observed in the nodes' state.
     let Ok(all) = timeout(SETTLE_TIMEOUT, futures::future::join_all(settled)).await else { return Ok(()) };
     all.into_iter().try_for_each(|one| {

@@ -61,16 +61,15 @@ pub(super) struct NodeSpec {
 /// The command and environment with which a node's process is started.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Startup {
-    pub(super) command: Vec<String>,
+    /// The command that the launcher runs, or `None` if the node has a launch file.
+    pub(super) command: Option<Vec<String>>,
     pub(super) environment: Vec<(String, String)>,
-    /// Whether `command` starts the launcher, which applies the upgrade itself.
-    pub(super) has_launcher: bool,
     /// The node's own program, without the upgrade.
     pub(super) program: String,
     pub(super) upgrade: Upgrade,
     /// The containers of the node's processes, after all upgrades.
     pub(super) containers: Containers,
-    /// How long a launcher may take to shut the node down.
+    /// How long the launcher may take to shut the node down.
     pub(super) shutdown_limit: Duration,
     pub(super) interposed: Option<Interposition>,
 }
@@ -96,7 +95,6 @@ pub(super) enum Request {
         /// Whether the supervisor has connected the hub to the host's network.
         uplink: bool,
         nodes: Vec<NodeSpec>,
-        grace: Duration,
     },
     Nodes,
     /// Connects to a node's port. The connected socket is attached to the answer.
@@ -113,7 +111,6 @@ pub(super) enum Request {
     SetNodes {
         suspensions: Vec<NodeSuspension>,
         lease: Duration,
-        grace: Duration,
     },
     Renew,
     Evidence,
@@ -134,7 +131,6 @@ pub(super) enum Request {
     },
     Restart {
         node: String,
-        grace: Duration,
     },
     /// Sets what whole nodes run from their next start on. A node in an image has its container with it.
     Upgrade {
@@ -159,7 +155,6 @@ pub(super) enum Request {
         layers: PathBuf,
     },
     Stop {
-        grace: Duration,
         /// The time limit for the whole shutdown, even if the grace periods of the processes add up to more.
         limit: Option<Duration>,
     },

@@ -22,6 +22,7 @@ pub(crate) fn run(arguments: &[String]) -> Option<ExitCode> {
         local::AGENT_COMMAND => local::run_agent().unwrap(),
         local::WATCHDOG_COMMAND => local::run_watchdog().unwrap(),
         local::ORPHAN_KILLER_COMMAND => local::run_orphan_killer().unwrap(),
+        local::LAUNCH_COMMAND => return Some(local::run_launcher(&arguments[3..]).unwrap().into()),
         local::LISTENER_COMMAND => {
             return Some(local::run_listener(arguments[3..].iter().map(Into::into).collect()).unwrap());
         }

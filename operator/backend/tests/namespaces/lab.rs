@@ -44,7 +44,7 @@ pub(crate) fn family() -> Family {
 }
 
 pub(crate) fn config(directory: PathBuf) -> LocalConfig {
-    LocalConfig { grace: Duration::from_secs(2), family: family(), ..LocalConfig::new(directory).unwrap() }
+    LocalConfig { family: family(), ..LocalConfig::new(directory).unwrap() }
 }
 
 impl Lab {

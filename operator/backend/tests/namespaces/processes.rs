@@ -7,11 +7,11 @@ use std::{
 };
 
 use netsplit_backend::{
-    Backend, BackendError, NodeSignal, NodeState, NodeSuspension, Parts as _, ProcessFault,
+    Backend, BackendError, NodeArtifacts, NodeSignal, NodeState, NodeSuspension, Parts as _, ProcessFault,
 };
 use nix::sys::signal::Signal;
 
-use crate::lab::{Lab, is_alive, send, until};
+use crate::lab::{Lab, artifacts, is_alive, send, until};
 
 pub(crate) async fn processes_are_watched_restarted_and_stopped() {
     let lab = Lab::new(2).await;
@@ -47,6 +47,18 @@ pub(crate) async fn processes_are_watched_restarted_and_stopped() {
         lab.state(0).await == NodeState::Exited { code: Some(7), signal: None }
     })
     .await;
+
+    // The launcher has the same exit code in both cases.
+    let run = async |words: &[&str]| {
+        let command = words.iter().map(|word| (*word).to_owned()).collect();
+        lab.backend.start(vec![NodeArtifacts { command, ..artifacts("n0", &[]) }]).await.unwrap();
+        until("the node has ended", async || lab.state(0).await != NodeState::Running).await;
+        lab.state(0).await
+    };
+    assert_eq!(run(&["sh", "-c", "exit 127"]).await, NodeState::Exited { code: Some(127), signal: None });
+    let state = run(&["/no/such/program"]).await;
+    assert!(matches!(state, NodeState::Failed { .. }), "{state:?}");
+    assert!(lab.log(0).contains("cannot start `/no/such/program`"), "{}", lab.log(0));
 }
 
 fn suspensions<const N: usize>(of: [(&str, ProcessFault); N]) -> Vec<NodeSuspension> {

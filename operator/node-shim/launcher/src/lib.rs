@@ -13,7 +13,6 @@
 
 pub mod control;
 pub mod cpu_meter;
-pub mod direct_output;
 pub mod folder;
 pub mod host_variables;
 mod joining;

@@ -15,18 +15,9 @@ const EARLIER_BYTES: u64 = 256 << 10;
 /// left at the end of a grace period.
 const SHUTDOWN_BYTES: u64 = 16 << 20;
 
-/// The size of a log at two moments.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct LogOffsets {
-    /// The size when the process was started.
-    pub start: u64,
-    /// The size when the process was asked to shut down, or `None` if it was not.
-    pub shutdown: Option<u64>,
-}
-
 #[derive(Debug)]
 pub(crate) struct LogEnd {
-    /// The text from before the shutdown, or the end of the log if there was no shutdown.
+    /// The text from before the shutdown.
     pub earlier: Vec<u8>,
     pub in_shutdown: Vec<u8>,
     /// Whether the start of the shutdown's output is missing, for example because there was too much of it.
@@ -34,12 +25,12 @@ pub(crate) struct LogEnd {
 }
 
 impl LogEnd {
-    pub fn read(file: &File, offsets: LogOffsets) -> io::Result<Self> {
+    /// `shutdown` is the size of the log when the process was asked to shut down.
+    pub fn read(file: &File, shutdown: u64) -> io::Result<Self> {
         let size = file.metadata()?.len();
         // An offset beyond the end shows that the log was emptied or rotated since.
-        let current = |offset: u64| if offset > size { 0 } else { offset };
-        let shutdown = offsets.shutdown.map_or(size, current);
-        let earlier_from = current(offsets.start).max(shutdown.saturating_sub(EARLIER_BYTES));
+        let shutdown = if shutdown > size { 0 } else { shutdown };
+        let earlier_from = shutdown.saturating_sub(EARLIER_BYTES);
         let shutdown_from = shutdown.max(size.saturating_sub(SHUTDOWN_BYTES));
         Ok(Self {
             earlier: read_between(file, earlier_from, shutdown)?,

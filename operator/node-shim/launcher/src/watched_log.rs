@@ -10,7 +10,7 @@ use std::{
 
 use netsplit_container::{channel::Channel, image_root::View};
 
-use crate::log_file::{LogEnd, LogOffsets};
+use crate::log_file::LogEnd;
 
 /// The number of bytes remembered from the end of the file, to recognize that it was emptied and has grown
 /// again.
@@ -87,7 +87,7 @@ impl WatchedLog {
     }
 
     /// Returns whether the file still has everything that was written to it since it was opened.
-    pub fn is_intact(&self) -> io::Result<bool> {
+    fn is_intact(&self) -> io::Result<bool> {
         let now = self.file.metadata()?;
         let is_empty_again = now.len() == 0 && now.modified()? != self.last_seen.modified;
         Ok(!self.was_emptied && !is_empty_again && self.last_seen.is_kept_in(&self.file))
@@ -96,13 +96,11 @@ impl WatchedLog {
     /// Reads the file, and the one that has taken its name if it was rotated.
     pub fn read(&self) -> io::Result<Vec<LogEnd>> {
         let is_intact = self.is_intact()?;
-        let since = |size: u64| LogOffsets { start: 0, shutdown: Some(size) };
-        let mut ends =
-            vec![LogEnd::read(&self.file, since(if is_intact { self.shutdown_offset } else { 0 }))?];
+        let mut ends = vec![LogEnd::read(&self.file, if is_intact { self.shutdown_offset } else { 0 })?];
         // Whatever the shutdown wrote before the file was emptied is lost.
         ends[0].is_truncated |= !is_intact;
         if self.view.channel(&self.path).is_some_and(|now| now.is_file && now != self.channel) {
-            ends.push(LogEnd::read(&self.view.with(&self.path, |path| File::open(path))?, since(0))?);
+            ends.push(LogEnd::read(&self.view.with(&self.path, |path| File::open(path))?, 0)?);
         }
         Ok(ends)
     }

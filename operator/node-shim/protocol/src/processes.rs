@@ -94,7 +94,7 @@ pub fn clear_states(folder: &Path) -> io::Result<()> {
     replace(folder, STATES, "")
 }
 
-/// Returns the text for [`decode_states`]. It is empty for a node without a launcher.
+/// Returns the text for [`decode_states`]. It is empty before the launcher's first report.
 pub fn read_states(folder: &Path) -> io::Result<String> {
     read(folder, STATES)
 }

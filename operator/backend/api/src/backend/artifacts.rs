@@ -1,4 +1,4 @@
-//! What a node needs to run: its files and its command, with or without the launcher.
+//! What a node needs to run: its files and its command, with or without a launch file.
 
 use std::{
     fmt,
@@ -51,7 +51,7 @@ pub struct NodeArtifacts {
 pub const LAUNCH_FILE: &str = ".netsplit/launch";
 
 impl NodeArtifacts {
-    /// Converts the node into one that the launcher starts. `launch` gets the node's files, variables and command.
+    /// Converts the node into one whose launcher prepares its folder. `launch` gets the node's files, variables and command.
     #[must_use]
     pub fn launched(self, launch: launch::Launch, has_ceremony: bool) -> Self {
         let mut environment = self.environment;
@@ -68,8 +68,8 @@ impl NodeArtifacts {
         }
     }
 
-    /// Adds sidecars to the node, which keeps its files. If there are any, the launcher starts them and the
-    /// node.
+    /// Adds sidecars to the node, which keeps its files. If there are any, a launch file lists them
+    /// and the node's command.
     #[must_use]
     pub fn beside(mut self, sidecars: Vec<launch::Sidecar>) -> Self {
         if !sidecars.is_empty() {

@@ -3,7 +3,6 @@
 use std::{collections::BTreeMap, os::fd::OwnedFd, sync::Arc, time::Duration};
 
 use netsplit_backend::NodeStatus;
-use netsplit_shim_protocol::exits::Cause;
 use tokio::time::timeout;
 
 use super::Node;
@@ -36,13 +35,13 @@ impl Nodes {
 
     /// Makes the testnet consist of exactly these nodes, which must have been added. Members whose files and
     /// commands are unchanged are left alone.
-    pub(crate) async fn run_only(&mut self, specs: &[NodeSpec], grace: Duration) -> Result<(), Failure> {
+    pub(crate) async fn run_only(&mut self, specs: &[NodeSpec]) -> Result<(), Failure> {
         let stays = |node: &Node| {
             let is_same = |spec: &NodeSpec| !spec.is_changed && spec.startup == node.current.lock().startup;
             specs.iter().any(|spec| spec.name == node.spec.name && is_same(spec))
         };
         self.spare.extend(self.members.extract_if(.., |_, node| !stays(node)));
-        end_together(self.spare.values(), grace).await?;
+        end_together(self.spare.values()).await?;
         // A node that only restarts keeps its listener, without which a running `exec` could not write.
         for node in self.spare.values() {
             let next = specs.iter().find(|spec| spec.name == node.spec.name);
@@ -70,17 +69,17 @@ impl Nodes {
 
     /// Shuts all nodes down concurrently. A node that is still running after `limit` is killed, even if its
     /// grace period is not over.
-    pub(crate) async fn end_all(&self, grace: Duration, limit: Option<Duration>) -> Result<(), Failure> {
-        if let Ok(ended) = timeout(limit.unwrap_or(Duration::MAX), end_together(self.iter(), grace)).await {
+    pub(crate) async fn end_all(&self, limit: Option<Duration>) -> Result<(), Failure> {
+        if let Ok(ended) = timeout(limit.unwrap_or(Duration::MAX), end_together(self.iter())).await {
             futures::future::join_all(self.iter().map(|node| node.end_listener())).await;
             return ended;
         }
-        let kills = futures::future::join_all(self.iter().map(|node| node.kill_group(Cause::Killed))).await;
+        let kills = futures::future::join_all(self.iter().map(|node| node.kill_group())).await;
         kills.into_iter().collect::<Result<(), _>>().map_err(Failure::Failed)
     }
 }
 
-async fn end_together(nodes: impl Iterator<Item = &Arc<Node>>, grace: Duration) -> Result<(), Failure> {
-    let ends = futures::future::join_all(nodes.map(|node| node.end(grace))).await;
+async fn end_together(nodes: impl Iterator<Item = &Arc<Node>>) -> Result<(), Failure> {
+    let ends = futures::future::join_all(nodes.map(|node| node.end())).await;
     ends.into_iter().collect::<Result<(), _>>().map_err(Failure::Failed)
 }
