@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result};
 use netsplit_control::progress::RunEvent;
 use netsplit_engine::faults::Stage;
 use netsplit_host::Usage;
-use netsplit_outcome::{FaultOutcome, Recovery, RunOutcome};
+use netsplit_outcome::{FaultOutcome, Recovery, RunOutcome, migration};
 use netsplit_plan::experiment::{TimelineEvent, Verdict};
 use netsplit_spec::crd::{Experiment, ExperimentStatus};
 use serde::Deserialize;
@@ -75,15 +75,20 @@ impl Follower {
 
     fn end(&mut self, object: &Experiment, status: &ExperimentStatus) -> Result<Vec<RunEvent>> {
         let outcome = match &status.outcome {
-            Some(outcome) => {
-                serde_json::from_str(outcome).context("the outcome in the status is malformed")?
-            }
+            Some(outcome) => read_outcome(outcome).context("the outcome in the status is malformed")?,
             None => without_outcome(object, status)?,
         };
         let mut events = self.new_events(&outcome.timeline);
         events.push(RunEvent::Ended(Box::new(outcome)));
         Ok(events)
     }
+}
+
+/// Reads the outcome in a status, which an earlier operator may have written.
+fn read_outcome(text: &str) -> serde_json::Result<RunOutcome> {
+    let mut json = serde_json::from_str(text)?;
+    migration::outcome(&mut json);
+    serde_json::from_value(json)
 }
 
 /// Builds an outcome from the status alone, for an experiment that ended before its run began.
@@ -103,8 +108,8 @@ fn without_outcome(object: &Experiment, status: &ExperimentStatus) -> Result<Run
         evidence: fault.evidence.clone(),
         recovery: Recovery::default(),
     };
-    // The status has the keys of a verdict's JSON. Reading it as one fills in what an earlier operator has left out.
-    let verdict = serde_json::json!({
+    // The status has the keys of a verdict's JSON, and the migration fills in what the operator has left out.
+    let mut verdict = serde_json::json!({
         "phase": status.phase.as_deref().filter(|phase| ["Passed", "Failed", "Aborted"].contains(phase)).unwrap_or("Invalid"),
         "expectations": status.expectations,
         "reasons": status.reasons,
@@ -112,6 +117,7 @@ fn without_outcome(object: &Experiment, status: &ExperimentStatus) -> Result<Run
         "problems": status.problems,
         "lastedMs": finished_ms.saturating_sub(started_ms),
     });
+    migration::verdict(&mut verdict);
     let verdict: Verdict =
         serde_json::from_value(verdict).context("the verdict in the status is malformed")?;
     let experiment = object.metadata.name.clone().unwrap_or_default();

@@ -309,7 +309,8 @@ fn tries(first: Rate) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_plan::experiment::{Problem, legacy};
+    use netsplit_outcome::migration;
+    use netsplit_plan::experiment::Problem;
 
     use super::*;
     use crate::{
@@ -324,7 +325,7 @@ mod tests {
             let mut failure =
                 Failure { is_slow_recovery, ..unconditional(Problem::new(Reason::NotRecovered, "")) };
             failure.symptom.what = format!("recover within {limit}");
-            failure.expected = legacy::expected(&failure.symptom.what);
+            failure.expected = migration::expected(&failure.symptom.what);
             Finding::new(1, failure, case.clone(), Rate::default(), Duration::ZERO)
         };
         assert!(missed("20s", true).looks_like(&missed("20s", false)));

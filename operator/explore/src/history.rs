@@ -130,9 +130,6 @@ pub struct History {
     pub(crate) tried: Tried,
     #[serde(default)]
     pub settings: SettingsTried,
-    /// The follow-ups that an earlier release has stored here. They are moved to the backlog when they are read.
-    #[serde(default, skip_serializing)]
-    pub(crate) follow_ups: Vec<Job>,
 }
 
 /// Why a run counts as Invalid, whatever its own verdict.

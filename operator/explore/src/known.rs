@@ -118,7 +118,8 @@ pub(crate) fn first_new(failures: &[Failure], is_known: impl Fn(&Failure) -> boo
 
 #[cfg(test)]
 mod tests {
-    use netsplit_plan::experiment::{Problem, legacy};
+    use netsplit_outcome::migration;
+    use netsplit_plan::experiment::Problem;
 
     use super::*;
     use crate::trial::unconditional;
@@ -163,7 +164,7 @@ mod tests {
         let case = Case::of(serde_json::from_value(experiment).unwrap());
         let after = |line: &str| {
             let text = format!("n-2 exited during the run, at 3.10s: exited (1); it logged: {line}");
-            let facts = Box::new(legacy::facts(&Reason::NodeExited, &text));
+            let facts = Box::new(migration::facts(&Reason::NodeExited, &text));
             let failure = unconditional(Problem { facts, ..Problem::new(Reason::NodeExited, text) });
             Signature::of(&failure, &case)
         };

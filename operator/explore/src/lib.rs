@@ -17,6 +17,7 @@
 //! * `hangs.rs` decides when a node that hangs before the first fault is a finding.
 //! * `storm_load.rs` chooses the load of storms.
 //! * `history.rs`, `pace.rs` and `coverage.rs` record what the generator needs to know about earlier runs.
+//! * `search/migration.rs` reads the searches of earlier releases.
 //! * `concurrency.rs` decides how many testnets run at a time.
 //!
 //! If you change how a search behaves, update `docs/guides/explore.md` and `docs/reference/explore.md`.

@@ -3,9 +3,9 @@
 
 mod counts;
 mod job;
+mod migration;
 mod point_runs;
 mod programs;
-mod stored;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -80,9 +80,8 @@ pub enum Event {
     Jobs(usize),
 }
 
-/// The state of `netsplit explore` or `netsplit shrink`.
+/// The state of `netsplit explore` or `netsplit shrink`. Read a stored one with [`Search::from_stored`].
 #[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(remote = "Self")]
 pub struct Search {
     /// All findings, including dismissed ones.
     pub findings: Vec<Finding>,
@@ -111,8 +110,6 @@ pub struct Search {
     backlog: Backlog,
     #[serde(default)]
     hangs: Hangs,
-    #[serde(default, skip_serializing)]
-    silences: stored::Silences,
     /// The kinds that need a judged run before the search can pass.
     #[serde(default)]
     required: Vec<Kind>,

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use netsplit_plan::experiment::{ExpectationResult, Outcome, Verdict, legacy};
+use netsplit_outcome::migration;
+use netsplit_plan::experiment::{ExpectationResult, Outcome, Verdict};
 use netsplit_spec::{Document, Experiment, Files, Testnet};
 
 use crate::{Generator, Heads, Kind, Measured, MeasuredFault, Refusal, Settings, UpgradePath};
@@ -49,7 +50,7 @@ pub fn result(text: &str, outcome: Outcome) -> ExpectationResult {
         reason: None,
         detail: String::new(),
         measured_ms: None,
-        expected: legacy::expected(text),
+        expected: migration::expected(text),
         facts: Box::default(),
     }
 }

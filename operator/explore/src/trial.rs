@@ -1,8 +1,7 @@
 //! Reduces a verdict to what a search needs to know.
 
 use netsplit_plan::experiment::{
-    ExitMoment, ExpectationKind, ExpectationResult, Expected, Facts, Outcome, Phase, Problem, Reason,
-    Verdict, legacy,
+    ExitMoment, ExpectationKind, ExpectationResult, Expected, Facts, Outcome, Phase, Problem, Reason, Verdict,
 };
 use netsplit_spec::format_duration;
 use serde::{Deserialize, Serialize};
@@ -36,7 +35,7 @@ impl Symptom {
 
 /// One way in which a run has failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", from = "StoredFailure")]
+#[serde(rename_all = "camelCase")]
 pub struct Failure {
     #[serde(flatten)]
     pub symptom: Symptom,
@@ -51,26 +50,6 @@ pub struct Failure {
     /// The expectation that was missed. It is empty for a failure that needs none.
     pub expected: Expected,
     pub facts: Box<Facts>,
-}
-
-/// A failure in the state of a search. Earlier releases stored no typed fields.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct StoredFailure {
-    #[serde(flatten)]
-    symptom: Symptom,
-    detail: String,
-    is_slow_recovery: bool,
-    expected: Option<Expected>,
-    facts: Option<Box<Facts>>,
-}
-
-impl From<StoredFailure> for Failure {
-    fn from(StoredFailure { symptom, detail, is_slow_recovery, expected, facts }: StoredFailure) -> Self {
-        let expected = expected.unwrap_or_else(|| legacy::expected(&symptom.what));
-        let facts = facts.unwrap_or_else(|| Box::new(legacy::facts(&symptom.reason, &detail)));
-        Self { symptom, detail, is_slow_recovery, is_on_busy_host: false, expected, facts }
-    }
 }
 
 impl Failure {

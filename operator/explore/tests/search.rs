@@ -75,7 +75,9 @@ fn run(mut search: Search, generator: Option<&Generator>, mut world: impl FnMut(
         search.pass(lasted);
         search.record(job, &trial, lasted, &testnet);
         if search.lasted < Duration::from_mins(5) {
-            search = serde_json::from_str(&serde_json::to_string(&search).unwrap()).unwrap();
+            search =
+                Search::from_stored(serde_json::from_str(&serde_json::to_string(&search).unwrap()).unwrap())
+                    .unwrap();
         }
     }
     search

@@ -2,6 +2,7 @@
 //! `netsplit-engine` fills in and `netsplit-report` shows.
 
 mod graph;
+pub mod migration;
 mod mining;
 #[cfg(feature = "sample")]
 pub mod sample;

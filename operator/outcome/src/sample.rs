@@ -1,12 +1,13 @@
 //! Outcomes for tests.
 
 use netsplit_plan::experiment::{
-    ExpectationResult, Outcome, Phase, Problem, Reason, TimelineEvent, TimelineKind, Verdict, legacy,
+    ExpectationResult, Outcome, Phase, Problem, Reason, TimelineEvent, TimelineKind, Verdict,
 };
 use netsplit_spec::Links;
 
 use super::{
     FaultOutcome, LinkCounts, LinkOutcome, LinkSnapshot, NodeOutcome, Point, Recovery, RunOutcome, Series,
+    migration,
 };
 
 fn expectation(text: &str, outcome: Outcome, detail: &str) -> ExpectationResult {
@@ -16,7 +17,7 @@ fn expectation(text: &str, outcome: Outcome, detail: &str) -> ExpectationResult 
         reason: (outcome == Outcome::Failed).then_some(Reason::NotRecovered),
         detail: detail.to_owned(),
         measured_ms: Some(412),
-        expected: legacy::expected(text),
+        expected: migration::expected(text),
         facts: Box::default(),
     }
 }

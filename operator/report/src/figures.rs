@@ -1,9 +1,9 @@
 //! Extracts the figures of a run that can be compared with those of another run. Only the necessary keys of
-//! the run's JSON are read, because an earlier or a later release may have written it.
+//! the run's JSON are read, because another release may have written it. It must have been migrated.
 
 use std::{collections::BTreeMap, fmt};
 
-use netsplit_plan::experiment::{ExpectationKind, Expected, legacy};
+use netsplit_plan::experiment::{ExpectationKind, Expected};
 use serde::{Deserialize as _, Serialize};
 use serde_json::Value;
 
@@ -97,10 +97,7 @@ pub fn of(outcome: &Value) -> BTreeMap<Figure, f64> {
 /// Returns the name of the figure that an expectation measures. The name omits the limit, which may change
 /// between releases.
 fn recovery(result: &Value) -> Option<String> {
-    let expected = match result.get("kind") {
-        Some(_) => Expected::deserialize(result).ok()?,
-        None => legacy::expected(result["text"].as_str()?),
-    };
+    let expected = Expected::deserialize(result).ok()?;
     let name = match expected.kind {
         ExpectationKind::Recover => "recovery",
         ExpectationKind::Converge => "convergence",
@@ -155,7 +152,9 @@ mod tests {
     use super::*;
 
     fn named(outcome: &Value) -> Vec<String> {
-        of(outcome).iter().map(|(figure, value)| format!("{}: {value}", figure.name)).collect()
+        let mut outcome = outcome.clone();
+        netsplit_outcome::migration::outcome(&mut outcome);
+        of(&outcome).iter().map(|(figure, value)| format!("{}: {value}", figure.name)).collect()
     }
 
     #[test]

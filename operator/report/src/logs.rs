@@ -295,7 +295,7 @@ mod tests {
     fn last_lines_are_restored_only_where_the_log_lacks_them() {
         let exit = |(node, line): (&str, &str)| {
             let event = serde_json::json!({
-                "atMs": 0, "node": node, "process": "signer", "status": "exited (7)", "cause": "byItself",
+                "atMs": 0, "node": node, "process": "signer", "status": "exited (7)", "code": 7, "cause": "byItself",
                 "lines": ["bye", line],
             });
             serde_json::from_value::<ExitEvent>(event).unwrap()
@@ -315,7 +315,7 @@ mod tests {
             [("node", Some("FATAL no store")), ("app", Some("ERROR connection lost")), ("quiet", None)]
         {
             let event = serde_json::json!({
-                "atMs": 0, "node": "a", "process": process, "status": "exited (1)", "cause": "byItself", "lines": [],
+                "atMs": 0, "node": "a", "process": process, "status": "exited (1)", "code": 1, "cause": "byItself", "lines": [],
             });
             let exits = vec![serde_json::from_value(event).unwrap()];
             let outcome = RunOutcome { logs: logs.clone(), exits, ..netsplit_outcome::sample::failed() };

@@ -181,7 +181,7 @@ mod tests {
         let node = outcome.nodes[0].name.clone();
         outcome.verdict.problems = vec![exit_of(&node)];
         let exit = json!({
-            "atMs": 3_000, "node": node, "process": "node", "status": "exited (2)", "cause": "byItself",
+            "atMs": 3_000, "node": node, "process": "node", "status": "exited (2)", "code": 2, "cause": "byItself",
             "lines": ["one", "two"],
         });
         outcome.exits = vec![serde_json::from_value(exit).unwrap()];

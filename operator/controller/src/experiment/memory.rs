@@ -84,7 +84,7 @@ mod tests {
             ("app", Some(7), 11_000, false),
         ] {
             let exit = json!({
-                "process": process, "status": "killed (9)", "cause": "byItself", "lines": [], "outOfMemoryBytes": bytes,
+                "process": process, "status": "killed (9)", "signal": 9, "cause": "byItself", "lines": [], "outOfMemoryBytes": bytes,
             });
             assert_eq!(
                 is_excused(&json!({}), &json!([{ "id": at_ms * 1_000, "exit": exit }])),

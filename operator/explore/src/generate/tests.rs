@@ -294,7 +294,7 @@ fn a_search_repeats_the_run_that_was_interrupted() {
         let experiment = search.next(Some(&own), limits).unwrap().case.experiment;
         assert_eq!((experiment.baseline(), experiment.settle()), (LONG_BASELINE, LONG_WATCH));
         assert_eq!(experiment.name, "run-1");
-        search = serde_json::from_value(serde_json::to_value(&search).unwrap()).unwrap();
+        search = crate::Search::from_stored(serde_json::to_value(&search).unwrap()).unwrap();
     }
 }
 

@@ -55,7 +55,7 @@ fn search_with(
         let mut trial = search.weigh_hangs(Trial::of(&verdict), &[]);
         search.pass(lasted);
         search.record_measured(generator, job, &mut trial, &run, generator.testnet());
-        search = serde_json::from_value(serde_json::to_value(&search).unwrap()).unwrap();
+        search = Search::from_stored(serde_json::to_value(&search).unwrap()).unwrap();
     }
     search
 }
@@ -203,8 +203,8 @@ fn the_follow_ups_and_silences_of_an_earlier_release_are_kept() {
     let mut stored = serde_json::to_value(Search::default()).unwrap();
     stored["history"]["follow_ups"] = serde_json::json!([Job::new(case.clone(), Purpose::FOLLOW_UP)]);
     stored["silences"] = serde_json::json!({"experiments": 2, "is_confirmed": false});
-    let read: Search = serde_json::from_value(stored).unwrap();
-    let mut again: Search = serde_json::from_value(serde_json::to_value(read).unwrap()).unwrap();
+    let read = Search::from_stored(stored).unwrap();
+    let mut again = Search::from_stored(serde_json::to_value(read).unwrap()).unwrap();
     assert_eq!(again.undecided(), [("NodeHung".to_owned(), 2)].into());
     assert_eq!(again.next(None, Limits { time: Duration::ZERO, jobs: 1 }).unwrap().case, case);
 }

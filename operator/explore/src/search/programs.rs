@@ -47,7 +47,7 @@ mod tests {
         let mut search = Search::shrinking(Case::of(experiment));
         let fork = Trial::Failed(vec![unconditional(Problem::new(Reason::Fork, "fork"))]);
         let mut run = |key: &str, digest: &str| {
-            search = serde_json::from_value(serde_json::to_value(&search).unwrap()).unwrap();
+            search = Search::from_stored(serde_json::to_value(&search).unwrap()).unwrap();
             let job = search.next(None, Limits { time: Duration::from_hours(1), jobs: 1 }).unwrap();
             let outdated = search.see_programs([(key.to_owned(), digest.to_owned())].into());
             (outdated, search.record(job, &fork, Duration::ZERO, &testnet))

@@ -1,3 +1,4 @@
+use netsplit_outcome::migration;
 use serde_json::json;
 
 use super::*;
@@ -5,7 +6,7 @@ use crate::testing::result;
 
 /// Returns the problem that is read from this sentence of an earlier release.
 fn stored(reason: Reason, text: &str) -> Problem {
-    Problem { facts: Box::new(legacy::facts(&reason, text)), ..Problem::new(reason, text) }
+    Problem { facts: Box::new(migration::facts(&reason, text)), ..Problem::new(reason, text) }
 }
 
 fn recover(within: &str, fault: &str, outcome: Outcome) -> ExpectationResult {
@@ -127,30 +128,15 @@ fn a_node_that_logs_a_disconnected_peer_is_not_silent() {
         "exit": {"status": "exited (1)", "code": 1, "moment": "duringRun"},
     });
     let is_silent = |reason: &str, problems| {
-        let verdict = json!({
+        let mut verdict = json!({
             "phase": "Invalid", "expectations": [], "reasons": [reason], "reasonCodes": ["NodeExited"],
             "problems": problems, "lastedMs": 0,
         });
+        migration::verdict(&mut verdict);
         let verdict: Verdict = serde_json::from_value(verdict).unwrap();
         silence(&verdict).is_some()
     };
     assert!(!is_silent(text, json!([exit])));
     assert!(!is_silent(text, json!([])), "nor in the verdict of an earlier release");
     assert!(is_silent("the block stream of n-2 was disconnected", json!([])));
-}
-
-#[test]
-fn a_stored_failure_of_an_earlier_release_gets_its_typed_fields() {
-    let read = |reason: &str, what: &str, detail: &str| {
-        let stored = json!({"reason": reason, "what": what, "detail": detail, "isSlowRecovery": false});
-        let failure: Failure = serde_json::from_value(stored).unwrap();
-        assert_eq!(failure.symptom.what, what);
-        assert_eq!(serde_json::from_value::<Failure>(json!(failure)).unwrap(), failure);
-        failure
-    };
-    let missed =
-        read("NotRecovered", "recover within 1m", "no new final block within 60.0s of the heal on n-1");
-    assert_eq!((missed.expected.limit_ms, missed.facts.nodes), (Some(60_000), vec!["n-1".to_owned()]));
-    let exit = read("NodeExited", "exited (2), panic: no", "n-2 exited during the run, at 3.10s: exited (2)");
-    assert_eq!(exit.facts.exited_node(), Some("n-2"));
 }

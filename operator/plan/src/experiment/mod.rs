@@ -69,7 +69,6 @@ pub use self::{
         ExitCode, ExpectationResult, Outcome, Phase, TimelineEvent, TimelineKind, Verdict,
         exit_status::ExitStatus,
         facts::{ExitMoment, ExpectationKind, Expected, Facts, NodeExit},
-        legacy,
         reason::{Problem, Reason},
     },
 };

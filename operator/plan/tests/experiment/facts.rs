@@ -1,5 +1,6 @@
 //! The typed fields of verdicts, and how they are recovered for the verdicts of earlier releases.
 
+use netsplit_outcome::migration;
 use netsplit_plan::experiment::{ExitMoment, ExitStatus, ExpectationKind, Observed, Reason, Verdict};
 use serde_json::{Value, json};
 
@@ -15,6 +16,7 @@ fn as_earlier(verdict: &Verdict) -> Verdict {
     {
         result.retain(|key, _| ["text", "outcome", "reason", "detail", "measuredMs"].contains(&key.as_str()));
     }
+    migration::verdict(&mut stored);
     serde_json::from_value(stored).expect("a verdict")
 }
 

@@ -9,7 +9,9 @@ use std::{
     process::Command,
 };
 
+use netsplit_outcome::migration;
 use netsplit_plan::experiment::{Verdict, recording::Line, start, step};
+use serde_json::{Value, json};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/recordings");
 const SUFFIX: &str = ".jsonl.xz";
@@ -42,11 +44,35 @@ fn read(name: &str) -> String {
     String::from_utf8(xz.stdout).unwrap()
 }
 
+/// Parses one line. Older recordings have verdicts without typed fields, and exit statuses without their numbers.
+fn parse(text: &str) -> serde_json::Result<Line> {
+    let has_status =
+        ["ending", "crash_in_shutdown", "status"].iter().any(|key| text.contains(&format!("\"{key}\":\"")));
+    if !has_status && !text.starts_with("{\"verdict\"") {
+        return serde_json::from_str(text);
+    }
+    let mut line: Value = serde_json::from_str(text)?;
+    line.get_mut("verdict").into_iter().for_each(migration::verdict);
+    for node in line.pointer_mut("/step/observed/nodes").and_then(Value::as_array_mut).into_iter().flatten() {
+        for key in ["ending", "crash_in_shutdown"] {
+            if let Some(status) = node.get_mut(key).filter(|status| status.is_string()) {
+                *status = json!({ "status": status });
+                migration::exit_status(status);
+            }
+        }
+        for observed in node.get_mut("exits").and_then(Value::as_array_mut).into_iter().flatten() {
+            migration::exit_status(&mut observed["exit"]);
+        }
+    }
+    serde_json::from_value(line)
+}
+
 /// Returns today's verdict on a recording, or the reason why the recording cannot be used.
 fn replay(recording: &str) -> Result<Verdict, String> {
-    let mut lines = recording.lines().zip(1..).map(|(text, number)| {
-        serde_json::from_str::<Line>(text).map_err(|error| format!("line {number}: {error}"))
-    });
+    let mut lines = recording
+        .lines()
+        .zip(1..)
+        .map(|(text, number)| parse(text).map_err(|error| format!("line {number}: {error}")));
     let Some(Line::Start { experiment, now_ms, .. }) = lines.next().transpose()? else {
         return Err("it does not begin with an experiment".to_owned());
     };

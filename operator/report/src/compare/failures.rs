@@ -50,7 +50,7 @@ pub(super) struct Unmatched {
 }
 
 impl Failures {
-    /// Adds a run that failed. `outcome` is its JSON, which any release may have written.
+    /// Adds a run that failed. `outcome` is its migrated JSON, which may lack keys.
     pub fn add(&mut self, outcome: &Value) {
         let Ok(verdict) = Verdict::deserialize(&outcome["verdict"]) else {
             let symptom = Symptom { reason: Reason::Unspecified, what: String::new() };

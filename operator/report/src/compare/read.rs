@@ -7,6 +7,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail, ensure};
+use netsplit_outcome::migration;
 use serde::Deserialize as _;
 use serde_json::Value;
 
@@ -74,11 +75,13 @@ impl Runs {
         let (Some(name), Ok(ending)) = (name.as_str(), Ending::deserialize(phase)) else {
             bail!("it is not a report of netsplit: it names no experiment with a verdict");
         };
+        let mut outcome = outcome.clone();
+        migration::outcome(&mut outcome);
         let started_ms = outcome["startedMs"].as_u64();
         if started_ms.is_none_or(|started_ms| self.seen.insert((name.to_owned(), started_ms))) {
-            self.all.entry(name.to_owned()).or_default().push(Measured::of(ending, outcome));
+            self.all.entry(name.to_owned()).or_default().push(Measured::of(ending, &outcome));
             if ending == Ending::Failed {
-                self.failures.entry(name.to_owned()).or_default().add(outcome);
+                self.failures.entry(name.to_owned()).or_default().add(&outcome);
             }
         }
         Ok(())

@@ -72,7 +72,7 @@ mod tests {
 
         lines[499] = "\u{1b}[31mpanic: no store".to_owned();
         let exit = serde_json::json!({
-            "process": "node", "status": "killed (9)", "cause": "killed", "lines": ["ERROR no block 200."],
+            "process": "node", "status": "killed (9)", "signal": 9, "cause": "killed", "lines": ["ERROR no block 200."],
         });
         let shown = excerpt(&lines.join("\n"), "", Some(&serde_json::from_value(exit).unwrap()));
         let numbers: Vec<u32> =

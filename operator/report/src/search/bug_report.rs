@@ -10,7 +10,7 @@ use std::{collections::BTreeSet, fs, path::Path, time::Duration};
 use anyhow::{Context as _, Result};
 use netsplit_explore::{Failure, Finding, Stage};
 use netsplit_host::shell::quoted;
-use netsplit_outcome::RunOutcome;
+use netsplit_outcome::{RunOutcome, migration};
 use netsplit_plan::experiment::{ExitCause, Facts, Reason};
 use netsplit_spec::format_duration;
 use serde::Deserialize;
@@ -57,7 +57,9 @@ impl Run {
         let file = dir.join(JSON);
         let unreadable = || format!("cannot read {}", file.display());
         let bytes = fs::read(&file).with_context(unreadable)?;
-        serde_json::from_slice(&bytes).with_context(unreadable)
+        let mut json = serde_json::from_slice(&bytes).with_context(unreadable)?;
+        migration::outcome(&mut json);
+        serde_json::from_value(json).with_context(unreadable)
     }
 }
 

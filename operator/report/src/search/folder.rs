@@ -14,7 +14,7 @@ use netsplit_spec::secrets::Secrets;
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 use serde_json::Value;
 
-use super::{Masks, Setup, View, bug_report, known, page};
+use super::{Masks, Setup, View, bug_report, known, migration, page};
 use crate::{
     JUNIT, STYLES, about,
     folder::{self, Manifest, RunFolder},
@@ -120,27 +120,14 @@ impl Folder {
         if state.format != FORMAT {
             return Err(refusal(format!("it has format {}, and this netsplit reads {FORMAT}", state.format)));
         }
-        // Earlier releases stored the secrets, and whether the search had crash points and the Chain's checks.
-        self.secrets().mask(&mut state.subject);
-        if let Some(Value::Object(settings)) = state.subject.get_mut("settings") {
-            settings.remove("is_systematic");
-        }
+        migration::subject(&mut state.subject, self.secrets());
         if state.subject != self.subject {
             return Ok(Earlier::Other);
         }
         self.masks.restore(&mut state.search).map_err(refusal)?;
-        let mut search: Box<Search> =
-            serde_json::from_value(state.search).map_err(|error| refusal(error.to_string()))?;
-        // Earlier releases recorded the programs only in a finding's report, which the user may have removed.
-        for finding in search.findings.iter_mut().filter(|finding| finding.programs.is_empty()) {
-            let is_missing = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
-            match bug_report::Run::read(&self.dir.join(of_finding(finding.number)).join(REPORT)) {
-                Ok(run) => finding.programs = super::programs(&run.outcome),
-                Err(error) if error.downcast_ref().is_some_and(is_missing) => {}
-                Err(error) => return Err(refusal(format!("{error:#}"))),
-            }
-        }
-        Ok(Earlier::Same(search))
+        let search =
+            migration::search(state.search, &self.dir).map_err(|error| refusal(format!("{error:#}")))?;
+        Ok(Earlier::Same(Box::new(search)))
     }
 
     /// Returns the folder for the report of a run in progress. No two concurrent runs have the same slot.

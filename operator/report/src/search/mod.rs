@@ -6,6 +6,7 @@ mod folder;
 pub mod known;
 mod learned;
 mod masks;
+mod migration;
 mod page;
 
 use std::time::Duration;

@@ -122,7 +122,7 @@ impl World {
 
     /// Stores and reads the search, as between two commands.
     fn resumed(mut self) -> Self {
-        self.search = serde_json::from_value(serde_json::to_value(&self.search).unwrap()).unwrap();
+        self.search = Search::from_stored(serde_json::to_value(&self.search).unwrap()).unwrap();
         self.search.go_on();
         self
     }

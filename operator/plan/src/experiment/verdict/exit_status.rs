@@ -4,11 +4,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::experiment::legacy;
-
 /// How a process has ended. Its JSON has the text as `status`, and the number as `code` or `signal`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Stored", into = "Keys")]
+#[serde(from = "Keys", into = "Keys")]
 pub enum ExitStatus {
     Code(i32),
     Signal(i32),
@@ -45,26 +43,15 @@ struct Keys {
     signal: Option<i32>,
 }
 
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum Stored {
-    Keys(Keys),
-    Text(String),
-}
-
 impl From<ExitStatus> for Keys {
     fn from(status: ExitStatus) -> Self {
         Self { status: status.to_string(), code: status.code(), signal: status.signal() }
     }
 }
 
-impl From<Stored> for ExitStatus {
-    fn from(stored: Stored) -> Self {
-        match stored {
-            Stored::Keys(Keys { code: Some(code), .. }) => Self::Code(code),
-            Stored::Keys(Keys { signal: Some(signal), .. }) => Self::Signal(signal),
-            Stored::Keys(Keys { status, .. }) | Stored::Text(status) => legacy::exit_status(&status),
-        }
+impl From<Keys> for ExitStatus {
+    fn from(Keys { status, code, signal }: Keys) -> Self {
+        code.map(Self::Code).or(signal.map(Self::Signal)).unwrap_or(Self::Other(status))
     }
 }
 
@@ -75,16 +62,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_status_is_written_with_its_number_and_read_without_it() {
+    fn a_status_is_written_with_its_number_and_read_back() {
         for (status, written) in [
             (ExitStatus::Code(101), json!({"status": "exited (101)", "code": 101})),
             (ExitStatus::Signal(9), json!({"status": "killed (9)", "signal": 9})),
             (ExitStatus::Other("failed: no file".to_owned()), json!({"status": "failed: no file"})),
         ] {
             assert_eq!(serde_json::to_value(&status).unwrap(), written);
-            for stored in [written["status"].clone(), json!({"status": written["status"]}), written] {
-                assert_eq!(serde_json::from_value::<ExitStatus>(stored).unwrap(), status);
-            }
+            assert_eq!(serde_json::from_value::<ExitStatus>(written).unwrap(), status);
         }
     }
 }

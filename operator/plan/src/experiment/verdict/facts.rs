@@ -46,12 +46,14 @@ pub struct Facts {
 }
 
 impl Facts {
-    pub(crate) fn set_fault(&mut self, id: &str) {
+    /// Names the fault by an id such as `crash/2`.
+    pub fn set_fault(&mut self, id: &str) {
         let FaultId { name, turn } = FaultId::parse(id);
         (self.fault, self.turn) = (Some(name.to_owned()), turn);
     }
 
-    pub(crate) fn add_nodes<T: AsRef<str>>(&mut self, names: impl IntoIterator<Item = T>) {
+    /// Adds the nodes that are not listed yet, as far as the list has room.
+    pub fn add_nodes<T: AsRef<str>>(&mut self, names: impl IntoIterator<Item = T>) {
         for name in names {
             if self.nodes.len() < MAX_NODES && !self.nodes.iter().any(|known| known == name.as_ref()) {
                 self.nodes.push(name.as_ref().to_owned());

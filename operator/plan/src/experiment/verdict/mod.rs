@@ -2,7 +2,6 @@
 
 pub(crate) mod exit_status;
 pub(crate) mod facts;
-pub mod legacy;
 pub(crate) mod reason;
 
 use std::fmt;
@@ -75,7 +74,7 @@ pub enum ExitCode {
 
 /// The result of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "StoredVerdict", into = "StoredVerdict")]
+#[serde(try_from = "VerdictJson", into = "VerdictJson")]
 pub struct Verdict {
     /// One of the four final phases.
     pub phase: Phase,
@@ -89,11 +88,11 @@ pub struct Verdict {
     pub lasted_ms: u64,
 }
 
-/// The JSON of a verdict. It repeats the sentences and the codes of `problems` in two lists, which are all that
-/// earlier releases write and read.
+/// The JSON of a verdict. It repeats the sentences and the codes of `problems` in two lists, which are documented
+/// and easier to use in scripts.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct StoredVerdict {
+struct VerdictJson {
     phase: Phase,
     expectations: Vec<ExpectationResult>,
     reasons: Vec<String>,
@@ -104,7 +103,7 @@ struct StoredVerdict {
     lasted_ms: u64,
 }
 
-impl From<Verdict> for StoredVerdict {
+impl From<Verdict> for VerdictJson {
     fn from(Verdict { phase, expectations, problems, lasted_ms }: Verdict) -> Self {
         let (reasons, reason_codes) =
             problems.iter().map(|problem| (problem.text.clone(), problem.reason.clone())).unzip();
@@ -112,17 +111,16 @@ impl From<Verdict> for StoredVerdict {
     }
 }
 
-impl From<StoredVerdict> for Verdict {
-    fn from(stored: StoredVerdict) -> Self {
-        let StoredVerdict { phase, mut expectations, reasons, reason_codes, problems, lasted_ms } = stored;
-        expectations.iter_mut().for_each(legacy::complete);
-        let (mut typed, mut codes) = (problems.into_iter(), reason_codes.into_iter());
-        let problem = |text: String| match (typed.next(), codes.next()) {
-            (Some(problem), _) => Problem { text, ..problem },
-            (None, code) => legacy::problem(code.unwrap_or(Reason::Unspecified), text, &expectations),
-        };
-        let problems = reasons.into_iter().map(problem).collect();
-        Self { phase, expectations, problems, lasted_ms }
+impl TryFrom<VerdictJson> for Verdict {
+    type Error = &'static str;
+
+    /// Refuses the JSON of an earlier release that was not migrated, whose reasons would be lost.
+    fn try_from(json: VerdictJson) -> Result<Self, Self::Error> {
+        let VerdictJson { phase, expectations, reasons, problems, lasted_ms, .. } = json;
+        if reasons.len() != problems.len() {
+            return Err("the verdict does not have one of its `problems` for each of its `reasons`");
+        }
+        Ok(Self { phase, expectations, problems, lasted_ms })
     }
 }
 

@@ -195,7 +195,7 @@ fn a_fault_that_is_active_at_the_failure_is_not_described_as_undone() {
 fn a_kill_after_the_grace_period_is_named() {
     let mut outcome = sample::failed();
     let exit = serde_json::json!({
-        "atMs": 5_500, "node": "v-0", "process": "beacon", "status": "killed (9)", "cause": "graceExpired", "lines": [],
+        "atMs": 5_500, "node": "v-0", "process": "beacon", "status": "killed (9)", "signal": 9, "cause": "graceExpired", "lines": [],
     });
     outcome.exits.push(serde_json::from_value(exit).unwrap());
     let finding = search_after(&[(Trial::of(&outcome.verdict), &[])]).findings.remove(0);

@@ -3,12 +3,8 @@
 //! This is the only module that parses a verdict's sentences. Its phrases are those of the stored files, so they
 //! must not follow when a sentence is reworded.
 
+use netsplit_plan::experiment::{ExitMoment, ExitStatus, ExpectationKind, Expected, Facts, NodeExit, Reason};
 use netsplit_spec::parse_duration;
-
-use crate::experiment::{
-    ExitMoment, ExitStatus, ExpectationKind, ExpectationResult, Expected, Facts, NodeExit, Outcome, Problem,
-    Reason,
-};
 
 const KINDS: [(&str, ExpectationKind); 17] = [
     ("stall ", ExpectationKind::Stall),
@@ -113,33 +109,7 @@ fn exit(what: &str, status: &str) -> NodeExit {
     }
 }
 
-/// Fills in the typed fields of a result that has none.
-pub(crate) fn complete(result: &mut ExpectationResult) {
-    if result.expected.kind != ExpectationKind::Unknown || *result.facts != Facts::default() {
-        return;
-    }
-    result.expected = expected(&result.text);
-    if let Some(reason) = &result.reason {
-        *result.facts = facts(reason, &result.detail);
-    }
-    if let Some(id) = &result.expected.after {
-        result.facts.set_fault(id);
-    }
-}
-
-/// Returns the problem for an entry of a verdict's `reasons`. The `results` must be [complete].
-pub(crate) fn problem(reason: Reason, text: String, results: &[ExpectationResult]) -> Problem {
-    let is_source = |result: &ExpectationResult| {
-        result.outcome != Outcome::Passed
-            && text.strip_prefix(&result.text).is_some_and(|rest| rest.starts_with(": "))
-    };
-    let expectation = results.iter().position(is_source);
-    let facts =
-        expectation.map_or_else(|| Box::new(facts(&reason, &text)), |index| results[index].facts.clone());
-    Problem { reason, text, expectation, facts }
-}
-
-pub(crate) fn exit_status(text: &str) -> ExitStatus {
+pub(super) fn exit_status(text: &str) -> ExitStatus {
     let number = |start: &str| text.strip_prefix(start)?.strip_suffix(')')?.parse::<i32>().ok();
     let status = number("exited (").map(ExitStatus::Code).or(number("killed (").map(ExitStatus::Signal));
     status.unwrap_or_else(|| ExitStatus::Other(text.to_owned()))
