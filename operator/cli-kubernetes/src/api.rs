@@ -24,7 +24,7 @@ use netsplit_spec::{Testnet, crd};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, sleep};
 
-use super::{log_history::RecordedLogs, node_faults::node_faults, operator, secrets, strict};
+use super::{log_history::RecordedLogs, operator, secrets, state::suspended_nodes, strict};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for a deleted object to disappear, which includes the grace period of pods.
@@ -303,7 +303,7 @@ impl Cluster {
             let hint = netsplit_spec::typo_hint(&request.node, &names);
             return Err(Usage(format!("no node is called `{}`{hint}", request.node)).into());
         }
-        if node_faults(&self.list(&self.experiments()).await?, spec).contains_key(&request.node) {
+        if suspended_nodes(&self.list(&self.experiments()).await?, testnet).contains_key(&request.node) {
             bail!("{} is suspended by a fault: heal it first", request.node);
         }
         if request.kill {

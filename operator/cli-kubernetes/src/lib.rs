@@ -34,7 +34,6 @@ mod log_history;
 mod logs;
 #[cfg(test)]
 mod mock;
-mod node_faults;
 mod operator;
 mod page;
 pub mod pod_agent;

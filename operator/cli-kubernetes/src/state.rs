@@ -7,7 +7,11 @@ use futures::{StreamExt as _, stream};
 use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
 use netsplit_backend::NodeState;
 use netsplit_backend_kubernetes::{Sources, pod_address, pod_restarts, pod_state};
-use netsplit_control::{PROTOCOL, progress::to_fault_state, quality};
+use netsplit_control::{
+    PROTOCOL,
+    progress::{to_fault_state, to_node_state},
+    quality,
+};
 use netsplit_controller::{
     NO_FIRST_BLOCK, NODES_NOT_LISTENING, SETUP_RUNNING,
     plain::{MADE_BY, UNTIL_HEALED},
@@ -17,13 +21,10 @@ use netsplit_engine::{
     faults::{Stage, USER},
 };
 use netsplit_plan::{PlannedNode, plan_testnet};
-use netsplit_proto::control::{self, Fault, Hang, LinkCounts, Node, Process, Testnet as State, TestnetState};
-use netsplit_spec::{FaultKind, crd};
+use netsplit_proto::control::{Fault, Hang, LinkCounts, Node, Process, Testnet as State, TestnetState};
+use netsplit_spec::{FaultKind, NodeFault, crd};
 
-use super::{
-    api::{Cluster, pod_name},
-    node_faults::node_faults,
-};
+use super::api::{Cluster, pod_name};
 
 /// The number of nodes that are queried concurrently.
 const QUERIED_AT_ONCE: usize = 16;
@@ -88,7 +89,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
         .filter_map(|pod| Some((pod.metadata.name.clone()?, pod)))
         .collect();
     let experiments = cluster.list(&cluster.experiments()).await?;
-    let faults = node_faults(&experiments, &spec);
+    let suspended = suspended_nodes(&experiments, &name);
     // Nodes are queried only once all pods have started. A suspended or silent node is skipped, because it would
     // not respond.
     let has_started = |node: &PlannedNode| {
@@ -97,7 +98,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
     let is_up = matches!(phase, TestnetState::Running | TestnetState::Degraded)
         || (phase == TestnetState::Starting && plan.nodes.iter().all(has_started));
     let is_silent = |name: &str| status.hangs.iter().any(|hang| hang.silent && hang.node == name);
-    let answers = |node: &PlannedNode| is_up && !faults.contains_key(&node.name) && !is_silent(&node.name);
+    let answers = |node: &PlannedNode| is_up && !suspended.contains_key(&node.name) && !is_silent(&node.name);
     let network = cluster.network(&name);
     let query = async |node: &PlannedNode| {
         let pod = Some(pod_name(&name, &node.name)).filter(|pod| answers(node) && pods.contains_key(pod))?;
@@ -117,18 +118,6 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
     let reported: Vec<Option<Metrics>> = stream::iter(queries).buffered(QUERIED_AT_ONCE).collect().await;
     // Even a caller that may not query the nodes knows from the status that each of them has a final block.
     let floor = if phase == TestnetState::Running { status.final_height.unsigned_abs() } else { 0 };
-    let node_state = |name: &str, pod: Option<&Pod>| {
-        let state = pod.map_or(NodeState::Starting, pod_state);
-        let kind = match (&state, faults.get(name)) {
-            (NodeState::Running, Some(fault)) => {
-                return (control::NodeState::Suspended, fault.state().to_owned());
-            }
-            (NodeState::Running, None) => control::NodeState::Running,
-            (NodeState::Starting, _) => control::NodeState::Starting,
-            (NodeState::Exited { .. } | NodeState::Failed { .. }, _) => control::NodeState::Ended,
-        };
-        (kind, state.to_string())
-    };
     let unknown = crd::SoftwareStatus::default();
     let node = |(node, metrics): (&PlannedNode, Option<Metrics>)| {
         let pod = pods.get(&pod_name(&name, &node.name));
@@ -139,7 +128,8 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
         let software: Vec<_> =
             status.software.iter().filter(|runs| runs.nodes.contains(&node.name)).collect();
         let runs = software.iter().copied().find(|runs| runs.sidecar.is_none()).unwrap_or(&unknown);
-        let (state, state_text) = node_state(&node.name, pod);
+        let (state, state_text) =
+            to_node_state(&pod.map_or(NodeState::Starting, pod_state), suspended.get(&node.name).copied());
         Node {
             name: node.name.clone(),
             role: node.role.as_str().to_owned(),
@@ -190,6 +180,21 @@ fn testnet_state(phase: Option<&str>) -> TestnetState {
         Some("Invalid") => TestnetState::Failed,
         _ => TestnetState::Starting,
     }
+}
+
+/// Returns the nodes of a testnet that the operator reports as suspended, each with its strongest fault.
+pub fn suspended_nodes(experiments: &[crd::Experiment], testnet: &str) -> HashMap<String, NodeFault> {
+    let statuses =
+        experiments.iter().filter(|it| it.spec.testnet() == testnet).filter_map(|it| it.status.as_ref());
+    let faults = statuses.filter(|status| status.finished_at.is_none()).flat_map(|status| &status.faults);
+    let mut suspended = HashMap::new();
+    for crd::SuspensionStatus { by, nodes } in faults.filter_map(|fault| fault.suspends.as_ref()) {
+        for node in nodes {
+            let strongest = suspended.entry(node.clone()).or_insert(*by);
+            *strongest = (*strongest).max(*by);
+        }
+    }
+    suspended
 }
 
 /// Returns an experiment's faults that have not been healed yet.
@@ -283,6 +288,34 @@ mod tests {
                     netsplit_consensus_height 42\nnetsplit_peer_sessions 5\n";
         assert_eq!(read_metrics(text), Metrics { height: 42, final_height: 41, lowest_height: 0, peers: 5 });
         assert_eq!(read_metrics(""), Metrics::default());
+    }
+
+    #[test]
+    fn a_node_has_the_strongest_suspension_of_the_running_experiments_of_its_testnet() {
+        let experiment = |testnet: &str, by: &str, nodes: &[&str]| -> crd::Experiment {
+            let fault = serde_json::json!({
+                "id": "fault-0", "state": "proven", "links": 0, "dropped": 0, "evidence": "",
+                "suspends": { "by": by, "nodes": nodes },
+            });
+            serde_json::from_value(serde_json::json!({
+                "apiVersion": "netsplit.dev/v1alpha1",
+                "kind": "Experiment",
+                "metadata": { "name": by },
+                "spec": { "testnet": testnet },
+                "status": { "faults": [fault] },
+            }))
+            .unwrap()
+        };
+        let mut over = experiment("net", "restart", &["c"]);
+        over.status.as_mut().unwrap().finished_at = Some("2026-01-01T00:00:15Z".to_owned());
+        let all = [
+            experiment("net", "kill", &["b"]),
+            experiment("net", "pause", &["a", "b"]),
+            experiment("other", "powerOff", &["a"]),
+            over,
+        ];
+        let both = HashMap::from([("a".to_owned(), NodeFault::Pause), ("b".to_owned(), NodeFault::Kill)]);
+        assert_eq!(suspended_nodes(&all, "net"), both);
     }
 
     #[test]

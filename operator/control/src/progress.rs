@@ -1,7 +1,8 @@
-//! Converts the progress of a load or an experiment into messages for the command line.
+//! Converts the progress of a load or an experiment, and the state of a node, into messages for the command line.
 
 use std::collections::HashMap;
 
+use netsplit_backend::NodeState;
 use netsplit_engine::faults::Stage;
 use netsplit_load::{Bar, LoadReport};
 use netsplit_outcome::RunOutcome;
@@ -10,6 +11,7 @@ use netsplit_plan::{
     experiment::{TimelineEvent, TimelineKind},
 };
 use netsplit_proto::control::{self, LatencyBar, LoadKind, LoadProgress};
+use netsplit_spec::NodeFault;
 use serde::{Deserialize, Serialize};
 
 /// The prefix of the entries in `refused_by_reason` that count transfers which were never sent, and so were
@@ -39,6 +41,20 @@ pub fn to_fault_state(stage: Stage) -> control::FaultState {
         Stage::Healing => control::FaultState::Healing,
         Stage::Open => control::FaultState::Open,
     }
+}
+
+/// Returns a node's state, and the words that show it. `suspension` is a fault that `state` does not show: a paused
+/// process still exists, and a pod outlives its node's process.
+pub fn to_node_state(state: &NodeState, suspension: Option<NodeFault>) -> (control::NodeState, String) {
+    let kind = match (state, suspension) {
+        (NodeState::Running, Some(fault)) => {
+            return (control::NodeState::Suspended, fault.state().to_owned());
+        }
+        (NodeState::Running, None) => control::NodeState::Running,
+        (NodeState::Starting, _) => control::NodeState::Starting,
+        (NodeState::Exited { .. } | NodeState::Failed { .. }, _) => control::NodeState::Ended,
+    };
+    (kind, state.to_string())
 }
 
 pub fn to_hang(Hang { node, silent, starved, detail }: Hang) -> control::Hang {

@@ -349,7 +349,9 @@ impl Testnet {
                 .iter()
                 .find(|ran| ran.is_of(&planned.name, netsplit_spec::MAIN_PROCESS))
                 .unwrap_or(&unknown);
-            let (state, state_text) = node_state(status);
+            let pause = status.filter(|status| status.paused).map(|_| netsplit_spec::NodeFault::Pause);
+            let (state, state_text) =
+                progress::to_node_state(status.map_or(&NodeState::Starting, |status| &status.state), pause);
             control::Node {
                 name: planned.name.clone(),
                 role: planned.role.as_str().to_owned(),
@@ -462,18 +464,4 @@ pub fn link(link: SeenLink) -> control::Link {
 
 fn cause_of_exit(status: &NodeStatus) -> Option<String> {
     ExitObserved::cause_of(&exits::status(&status.state), &exits::of(status)).map(ToString::to_string)
-}
-
-/// Returns a node's state, and the words that show it.
-fn node_state(status: Option<&NodeStatus>) -> (control::NodeState, String) {
-    let state = status.map_or(&NodeState::Starting, |status| &status.state);
-    let kind = match state {
-        NodeState::Running if status.is_some_and(|status| status.paused) => {
-            return (control::NodeState::Suspended, "paused".to_owned());
-        }
-        NodeState::Starting => control::NodeState::Starting,
-        NodeState::Running => control::NodeState::Running,
-        NodeState::Exited { .. } | NodeState::Failed { .. } => control::NodeState::Ended,
-    };
-    (kind, state.to_string())
 }

@@ -9,8 +9,16 @@ use netsplit_engine::{
     Session,
     faults::{Fault, Stage},
 };
-use netsplit_plan::experiment::{Observed, Phase, State};
-use netsplit_spec::crd::{Experiment, ExperimentStatus, FaultStatus, set_condition, set_progress_of_verdict};
+use netsplit_plan::{
+    Effect,
+    experiment::{Observed, Phase, State},
+};
+use netsplit_spec::{
+    NodeFault,
+    crd::{
+        Experiment, ExperimentStatus, FaultStatus, SuspensionStatus, set_condition, set_progress_of_verdict,
+    },
+};
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
@@ -293,7 +301,16 @@ fn fault_status(fault: &Fault) -> FaultStatus {
         evidence,
         applied_at: fault.applied_at_ms.map(time::of_unix_ms),
         healed_at: fault.healed_at_ms.map(time::of_unix_ms),
+        suspends: suspension(&fault.effect, fault.stage()),
     }
+}
+
+/// Returns the nodes that a fault keeps from running. A node may survive a failing disk, or the loss of one of its
+/// processes. Faults that are over list no nodes, so that repeats do not add to the size of the status.
+fn suspension(effect: &Effect<String>, stage: Stage) -> Option<SuspensionStatus> {
+    let fault = effect.process()?;
+    (stage == Stage::Proven && fault.what != NodeFault::FailingDisk && fault.process.is_none())
+        .then(|| SuspensionStatus { by: fault.what, nodes: fault.nodes.clone() })
 }
 
 /// Summarizes the faults for a `kubectl get` column, for example as `split proven`. Faults that are not over
@@ -316,7 +333,24 @@ fn summary(faults: &[FaultStatus]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use netsplit_plan::SuspensionFault;
+
     use super::*;
+
+    #[test]
+    fn only_a_proven_fault_of_whole_nodes_suspends_them() {
+        let nodes = vec!["a-0".to_owned()];
+        let fault = |what| SuspensionFault::new(what, nodes.clone());
+        let suspends = |fault, stage| suspension(&Effect::Process(fault), stage);
+        let killed = SuspensionStatus { by: NodeFault::Kill, nodes: nodes.clone() };
+        assert_eq!(suspends(fault(NodeFault::Kill), Stage::Proven), Some(killed));
+        for stage in [Stage::Applying, Stage::Violated, Stage::Healing, Stage::Open] {
+            assert_eq!(suspends(fault(NodeFault::Kill), stage), None, "{stage:?}");
+        }
+        let of_sidecar = SuspensionFault { process: Some("app".to_owned()), ..fault(NodeFault::Kill) };
+        assert_eq!(suspends(of_sidecar, Stage::Proven), None);
+        assert_eq!(suspends(fault(NodeFault::FailingDisk), Stage::Proven), None);
+    }
 
     #[test]
     fn the_column_shows_a_fault_in_force_before_healed_ones() {
@@ -328,6 +362,7 @@ mod tests {
             evidence: String::new(),
             applied_at: None,
             healed_at: None,
+            suspends: None,
         };
         let faults: Vec<_> = ["open", "open", "open", "proven"].into_iter().enumerate().map(fault).collect();
         assert_eq!(summary(&faults).unwrap(), "nap/4 proven, nap/1 healed, nap/2 healed, and 1 more");

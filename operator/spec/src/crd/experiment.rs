@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::schema::schema_of;
 use super::status::Condition;
-use crate::problem::Problems;
+use crate::{NodeFault, problem::Problems};
 
 /// The raw spec of an `Experiment` object. [`Experiment::read`] parses and checks it.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -210,6 +210,19 @@ pub struct FaultStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub healed_at: Option<String>,
+    /// The nodes that the fault suspends, while it is proven. Their pods keep running.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suspends: Option<SuspensionStatus>,
+}
+
+/// The nodes that a fault has paused or ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SuspensionStatus {
+    /// What the fault has done, such as pause or kill.
+    #[schemars(with = "String")]
+    pub by: NodeFault,
+    /// The names of the nodes.
+    pub nodes: Vec<String>,
 }
 
 impl Experiment {

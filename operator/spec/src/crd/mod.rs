@@ -21,7 +21,7 @@ mod testnet_status;
 pub use chain::{Chain, ChainSpec, ChainStatus};
 pub use experiment::{
     ExitStatus, ExpectationStatus, Experiment, ExperimentSpec, ExperimentStatus, FactsStatus, FaultStatus,
-    ProblemStatus,
+    ProblemStatus, SuspensionStatus,
 };
 pub use json_schema::json_schema;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
