@@ -35,11 +35,13 @@ forbid netsplit-patch tokio kube-client tonic
 forbid netsplit-explore tokio kube-client tonic
 forbid netsplit-outcome tokio kube-client tonic
 forbid netsplit-signing tokio tonic netsplit-spec netsplit-core
-# These know nothing else of this workspace. Images are fetched with blocking calls, and a genesis needs no I/O.
-for package in netsplit-{images,ethereum-genesis}; do
-    mapfile -t others < <(sed -n 's/^\(netsplit-[a-z-]*\) = { path.*/\1/p' Cargo.toml | grep -vx "$package")
+# These know nothing else of this workspace, except the settings of a genesis.
+# Images are fetched with blocking calls, and a genesis needs no I/O.
+for package in netsplit-{images,ethereum-genesis,ethereum-settings}; do
+    mapfile -t others < <(sed -n 's/^\(netsplit-[a-z-]*\) = { path.*/\1/p' Cargo.toml | grep -vx -e "$package" -e netsplit-ethereum-settings)
     forbid "$package" tokio "${others[@]}"
 done
+forbid netsplit-chain-api netsplit-ethereum-genesis
 forbid netsplit-links netsplit-core netsplit-config netsplit-net netsplit-store netsplit-bft tonic
 # These are linked statically into one small program, which runs in any image.
 forbid netsplit-node-shim tokio tonic netsplit-proto netsplit-links netsplit-backend

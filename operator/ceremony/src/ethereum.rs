@@ -4,7 +4,8 @@
 use std::{io, path::PathBuf};
 
 use netsplit_chain_api::ArtifactFile;
-use netsplit_ethereum_genesis::{Genesis, Settings, generate};
+use netsplit_ethereum_genesis::{Genesis, generate};
+use netsplit_ethereum_settings::Settings;
 
 use super::job::write;
 

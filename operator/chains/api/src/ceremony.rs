@@ -48,7 +48,7 @@ pub enum CeremonyStep {
         by: String,
     },
     /// Writes an Ethereum genesis into the folder of each node, and keys into those of the validators.
-    EthereumGenesis(Box<netsplit_ethereum_genesis::Settings>),
+    EthereumGenesis(Box<netsplit_ethereum_settings::Settings>),
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use alloy_eips::{eip2935, eip4788, eip7002, eip7251, eip8282};
 use alloy_primitives::{Address, U256, address, hex};
-use serde::{Deserialize, Serialize};
+use netsplit_ethereum_settings::{Account, Settings};
+use serde::Deserialize;
 use serde_json::Value as Json;
 
 use crate::{
     forks,
-    settings::{Settings, SettingsError, refuse},
+    settings::{SettingsError, refuse},
     sha256,
 };
 
@@ -18,21 +19,6 @@ type Storage = BTreeMap<[u8; 32], [u8; 32]>;
 
 pub(crate) const DEPOSIT_CONTRACT: Address = address!("4242424242424242424242424242424242424242");
 pub(crate) const DEPOSIT_TREE_DEPTH: usize = 32;
-
-/// An account or a contract. The balance and the words of the storage are big-endian numbers.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Account {
-    pub balance: [u8; 32],
-    pub nonce: u64,
-    pub code: Vec<u8>,
-    pub storage: Storage,
-}
-
-impl Account {
-    pub fn with_balance(wei: u128) -> Self {
-        Self { balance: U256::from(wei).to_be_bytes(), ..Self::default() }
-    }
-}
 
 pub(crate) fn with_system_contracts(settings: &Settings) -> Accounts {
     // A queue of requests refuses them until the first block of its fork has cleared this value.

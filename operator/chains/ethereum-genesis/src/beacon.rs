@@ -10,16 +10,16 @@ use blst::min_pk::{AggregatePublicKey, PublicKey};
 use libssz::SszEncode as _;
 use libssz_merkle::{HashTreeRoot as _, Sha2Hasher, merkleize, mix_in_length};
 use libssz_types::SszVector;
+use netsplit_ethereum_settings::{Preset, Settings};
 
 use self::containers::{
     BeaconState, BlockHeader, Checkpoint, Eth1Data, Fork, PayloadHeader, Root, SyncCommittee, Validator,
 };
 use crate::{
-    Preset, Settings,
     accounts::DEPOSIT_TREE_DEPTH,
     duties,
     execution::{BASE_FEE, Block},
-    forks,
+    forks, preset,
 };
 
 /// The balance of each validator, in gwei.
@@ -73,7 +73,7 @@ fn encode<
             epoch: 0,
         },
         latest_block_header: BlockHeader {
-            body_root: settings.preset.empty_body_root(),
+            body_root: preset::empty_body_root(settings.preset),
             ..BlockHeader::default()
         },
         block_roots: vector(repeat([0; 32])),
@@ -158,7 +158,7 @@ fn payload_header(settings: &Settings, block: &Block) -> PayloadHeader {
         base_fee_per_gas: U256::from(BASE_FEE).to_le_bytes(),
         block_hash: block.hash.0,
         transactions_root: list_root(&[], MAX_TRANSACTIONS),
-        withdrawals_root: list_root(&[], settings.preset.max_withdrawals()),
+        withdrawals_root: list_root(&[], preset::max_withdrawals(settings.preset)),
         blob_gas_used: 0,
         excess_blob_gas: 0,
     }

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use alloy_primitives::hex;
+use netsplit_ethereum_settings::Settings;
 
 use crate::{
     accounts::DEPOSIT_CONTRACT,
     forks::{self, DENEB_BLOBS, ELECTRA_BLOBS},
-    settings::{Settings, SettingsError, refuse},
+    settings::{SettingsError, refuse},
 };
 
 /// Each line has a key, its value for the minimal preset, and its value for mainnet if that differs.

@@ -1,7 +1,9 @@
 //! Chooses the first sync committee and the first proposers, as the specification does at the genesis. All validators
 //! are active and have the same balance, and every RANDAO mix is the same.
 
-use crate::{Preset, beacon::BALANCE, sha256};
+use netsplit_ethereum_settings::Preset;
+
+use crate::{beacon::BALANCE, preset::shuffle_rounds, sha256};
 
 const DOMAIN_BEACON_PROPOSER: [u8; 4] = [0, 0, 0, 0];
 const DOMAIN_SYNC_COMMITTEE: [u8; 4] = [7, 0, 0, 0];
@@ -42,7 +44,7 @@ fn sample(preset: Preset, validators: usize, seed: [u8; 32]) -> impl Iterator<It
 /// Returns `compute_shuffled_index` of each index below `count` (the "swap or not" shuffle).
 fn shuffle(preset: Preset, count: usize, seed: &[u8; 32]) -> Vec<usize> {
     let mut indices: Vec<usize> = (0..count).collect();
-    for round in 0..preset.shuffle_rounds() {
+    for round in 0..shuffle_rounds(preset) {
         let pivot = (u64::from_le_bytes(sha256(&[seed, &[round]]).as_chunks().0[0]) % count as u64) as usize;
         let blocks = 0..count.div_ceil(256) as u32;
         let bits: Vec<u8> =

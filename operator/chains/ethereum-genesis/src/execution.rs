@@ -6,10 +6,10 @@ use alloy_trie::{
     EMPTY_ROOT_HASH, TrieAccount,
     root::{state_root_unhashed, storage_root_unhashed},
 };
+use netsplit_ethereum_settings::{Account, BlobLimits, Settings};
 use serde_json::{Map, Value as Json, json};
 
 use crate::{
-    Account, BlobLimits, Settings,
     accounts::{Accounts, DEPOSIT_CONTRACT},
     forks::{self, DENEB_BLOBS, ELECTRA_BLOBS},
     sha256,

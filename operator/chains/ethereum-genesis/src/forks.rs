@@ -1,8 +1,8 @@
 //! The schedule of forks and blob limits, on which both layers must agree.
 
-use serde::{Deserialize, Serialize};
+use netsplit_ethereum_settings::{BlobLimits, Settings};
 
-use crate::settings::{MAX_NUMBER, Settings, SettingsError, refuse};
+use crate::settings::{MAX_NUMBER, SettingsError, refuse};
 
 /// The forks that have happened at every genesis, by their names in config.yaml.
 pub(crate) const PAST: [&str; 6] = ["GENESIS", "ALTAIR", "BELLATRIX", "CAPELLA", "DENEB", "ELECTRA"];
@@ -15,16 +15,6 @@ const DEFAULT_FULU_EPOCH: u64 = 1;
 const MAX_BLOB_FORKS: usize = 5;
 /// This is `MAX_BLOB_COMMITMENTS_PER_BLOCK` of both presets.
 const MAX_BLOBS: u64 = 4_096;
-
-/// A fork that only changes the number of blobs in a block (EIP-7892).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct BlobLimits {
-    pub epoch: u64,
-    pub target: u64,
-    pub max: u64,
-    pub base_fee_update_fraction: u64,
-}
 
 pub(crate) const DENEB_BLOBS: BlobLimits =
     BlobLimits { epoch: 0, target: 3, max: 6, base_fee_update_fraction: 3_338_477 };

@@ -19,14 +19,14 @@ mod settings;
 mod tests;
 
 use alloy_primitives::hex;
+use netsplit_ethereum_settings::Settings;
 use sha2::{Digest as _, Sha256};
 
 pub use self::{
-    accounts::{Account, parse_accounts},
+    accounts::parse_accounts,
     config::parse_config,
-    forks::{BlobLimits, parse_blob_schedule},
-    preset::Preset,
-    settings::{Settings, SettingsError},
+    forks::parse_blob_schedule,
+    settings::{SettingsError, check},
 };
 
 /// The files of a testnet.
@@ -51,9 +51,9 @@ impl File {
     }
 }
 
-/// Makes all files. That takes about a millisecond for each key, which [`Settings::check`] does not.
+/// Makes all files. That takes about a millisecond for each key, which [`check`] does not.
 pub fn generate(settings: &Settings) -> Result<Genesis, SettingsError> {
-    settings.check()?;
+    check(settings)?;
     let keys = keystores::derive_keys(&settings.seed, settings.key_count() as u32);
     let accounts = accounts::with_system_contracts(settings);
     let block = execution::Block::new(settings, &accounts);

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 
+use netsplit_ethereum_settings::{Account, BlobLimits, Preset};
 use proptest::{collection::btree_map, prelude::*, test_runner::RngSeed};
 use serde_json::{Value as Json, json};
 

@@ -3,9 +3,8 @@
 use std::{collections::BTreeMap, str::FromStr};
 
 use netsplit_chain_api::{ArtifactsError, keys};
-use netsplit_ethereum_genesis::{
-    Account, Preset, Settings, SettingsError, parse_accounts, parse_blob_schedule, parse_config,
-};
+use netsplit_ethereum_genesis::{SettingsError, check, parse_accounts, parse_blob_schedule, parse_config};
+use netsplit_ethereum_settings::{Account, Preset, Settings};
 use netsplit_spec::EthereumGenesisStep;
 
 use super::Renderer;
@@ -66,7 +65,7 @@ pub(super) fn settings(
             .accounts
             .extend(wallet.balances().map(|(address, wei)| (address.0, Account::with_balance(wei))));
     }
-    settings.check().map_err(|error| fields.error(error.field, error.problem))?;
+    check(&settings).map_err(|error| fields.error(error.field, error.problem))?;
     Ok(settings)
 }
 
