@@ -22,10 +22,42 @@ pub enum Takes {
     Genesis,
 }
 
-/// A field that differs. `field` is its path below `spec`, in which a group of nodes appears under its name.
+/// The keys that lead to a field below `spec`, in which a group of nodes appears under its name. A key may contain
+/// dots, as the name of a file or a variable does.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Field(Vec<String>);
+
+impl Field {
+    fn of(keys: &[&str]) -> Self {
+        Self::default().below(keys)
+    }
+
+    fn below(&self, keys: &[&str]) -> Self {
+        Self(self.0.iter().cloned().chain(keys.iter().map(ToString::to_string)).collect())
+    }
+
+    pub fn keys(&self) -> Vec<&str> {
+        self.0.iter().map(String::as_str).collect()
+    }
+
+    fn is_of_chain(&self) -> bool {
+        matches!(self.keys()[..], ["chain", ..] | ["nodes", _, "chain", ..])
+    }
+
+    fn is_secret(&self, secrets: &Secrets) -> bool {
+        match self.keys()[..] {
+            ["nodes", _, "env", name] => secrets.has_variable(name),
+            ["nodes", _, "files", path, ..] => secrets.is_in_file(path),
+            [.., "chain", "parameters", name] => secrets.has_parameter(name),
+            _ => false,
+        }
+    }
+}
+
+/// A field that differs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
-    pub field: String,
+    pub field: Field,
     current: Option<String>,
     wanted: Option<String>,
     pub takes: Takes,
@@ -34,7 +66,7 @@ pub struct Difference {
 impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let word = |value: &Option<String>| value.clone().unwrap_or_else(|| "none".to_owned());
-        write!(f, "{} ({} -> {})", self.field, word(&self.current), word(&self.wanted))
+        write!(f, "{} ({} -> {})", self.field.0.join("."), word(&self.current), word(&self.wanted))
     }
 }
 
@@ -52,8 +84,8 @@ pub fn between(current: &Testnet, wanted: &Testnet) -> Vec<Difference> {
     let mut new = fields(&wanted.clone().inheriting(current));
     // In another folder, the same relative path refers to another program. A Kubernetes object has no folder.
     if current.folder.is_none() || wanted.folder.is_none() {
-        old.remove("folder");
-        new.remove("folder");
+        old.remove(&Field::of(&["folder"]));
+        new.remove(&Field::of(&["folder"]));
     }
     // If the chain has a setup step, every node has taken part in it.
     let has_setup = current.declared().is_some_and(|chain| chain.setup.is_some());
@@ -62,16 +94,13 @@ pub fn between(current: &Testnet, wanted: &Testnet) -> Vec<Difference> {
         has_setup || groups.into_iter().any(|one| one.name == group && one.role == Role::Validator)
     };
     // The nodes of a group that stays have the data of its old Chain.
-    let replaces_chain = |field: &str| {
-        is_of_chain(field)
-            && field.split('.').nth(1).is_some_and(|group| order(current, wanted).contains(&group))
-    };
+    let replaces_chain = |field: &Field| matches!(field.keys()[..], ["nodes", group, "chain", ..] if order(current, wanted).contains(&group));
     let secrets = [current, wanted].map(Secrets::of);
-    let shown = |field: &str, value: &Value| {
-        let is_secret = value.is_string() && secrets.iter().any(|secrets| is_secret(field, secrets));
+    let shown = |field: &Field, value: &Value| {
+        let is_secret = value.is_string() && secrets.iter().any(|secrets| field.is_secret(secrets));
         if is_secret { MASK.to_owned() } else { text(field, value) }
     };
-    let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
+    let names: BTreeSet<&Field> = old.keys().chain(new.keys()).collect();
     let mut differences: Vec<Difference> = names
         .into_iter()
         .filter(|field| old.get(*field) != new.get(*field))
@@ -91,7 +120,7 @@ pub fn between(current: &Testnet, wanted: &Testnet) -> Vec<Difference> {
         let takes = if signers(&before) == signers(&after) { Takes::Restart } else { Takes::Genesis };
         let word = |order: &[&str]| Some(order.join(", "));
         differences.push(Difference {
-            field: "nodes".to_owned(),
+            field: Field::of(&["nodes"]),
             current: word(&before),
             wanted: word(&after),
             takes,
@@ -106,8 +135,8 @@ fn order<'a>(of: &'a Testnet, other: &Testnet) -> Vec<&'a str> {
     names.filter(|name| other.nodes.iter().any(|group| group.name == *name)).collect()
 }
 
-fn takes(field: &str, has_setup: bool, validates: impl Fn(&str) -> bool) -> Takes {
-    let mut path = field.split('.');
+fn takes(field: &Field, has_setup: bool, validates: impl Fn(&str) -> bool) -> Takes {
+    let mut path = field.keys().into_iter();
     let mut next = || path.next().unwrap_or_default();
     let (first, second, third) = (next(), next(), next());
     let of_pods = if first == "nodes" { third } else { first };
@@ -138,93 +167,82 @@ fn takes(field: &str, has_setup: bool, validates: impl Fn(&str) -> bool) -> Take
 }
 
 /// Returns every field that has a value, including the defaults of omitted fields.
-fn fields(testnet: &Testnet) -> BTreeMap<String, Value> {
+fn fields(testnet: &Testnet) -> BTreeMap<Field, Value> {
     let mut fields = BTreeMap::new();
     // A testnet holds only text, numbers and lists, so writing it as JSON cannot fail.
-    if let Ok(Value::Object(all)) = serde_json::to_value(testnet) {
-        for (name, value) in all {
-            collect(name, value, &mut fields);
-        }
+    if let Ok(all) = serde_json::to_value(testnet) {
+        collect(Field::default(), all, &mut fields);
     }
-    fields.remove("name");
+    fields.retain(|field, _| {
+        !field.is_of_chain()
+            && !matches!(field.keys()[..], ["name" | "declaration" | "groupDeclarations", ..])
+    });
     if testnet.topology() == Topology::Mesh {
-        fields.insert("topology".to_owned(), "mesh".into());
+        fields.insert(Field::of(&["topology"]), "mesh".into());
     }
-    fields.insert("seed".to_owned(), testnet.seed().into());
-    fields.remove("groupDeclarations");
-    fields.retain(|field, _| !is_of_chain(field) && !field.starts_with("declaration"));
+    fields.insert(Field::of(&["seed"]), testnet.seed().into());
     let of_groups = testnet.nodes.iter().filter_map(|group| {
         Some((
-            format!("nodes.{}.chain", group.name),
+            Field::of(&["nodes", &group.name, "chain"]),
             testnet.own_chain(group)?,
             testnet.declaration_of(group),
         ))
     });
     // A testnet from an earlier release has no copy of its Chain document, and uses the bundled one.
-    for (field, named, chain) in of_groups.chain([("chain".to_owned(), &testnet.chain, testnet.declared())]) {
+    for (field, named, chain) in
+        of_groups.chain([(Field::of(&["chain"]), &testnet.chain, testnet.declared())])
+    {
         for (name, value) in chain.iter().flat_map(|chain| chain.parameters_for(named)) {
-            fields.insert(format!("{field}.parameters.{name}"), serde_json::json!(value));
+            fields.insert(field.below(&["parameters", name]), serde_json::json!(value));
         }
         let digest = chain.map_or_default(|chain| format!(" {}", chain.digest()));
         fields.insert(field, format!("{}{digest}", named.as_str()).into());
     }
     for group in testnet.nodes.iter().filter(|group| testnet.own_chain(group).is_none()) {
         for (name, value) in group.chain.iter().flat_map(netsplit_spec::Chain::parameters) {
-            let value = serde_json::json!(value);
-            if fields.get(&format!("chain.parameters.{name}")) != Some(&value) {
-                fields.insert(format!("nodes.{}.chain.parameters.{name}", group.name), value);
+            let (keys, value) = (["chain", "parameters", name], serde_json::json!(value));
+            if fields.get(&Field::of(&keys)) != Some(&value) {
+                fields.insert(Field::of(&["nodes", &group.name]).below(&keys), value);
             }
         }
     }
-    fields.insert("faults".to_owned(), testnet.faults.into());
+    fields.insert(Field::of(&["faults"]), testnet.faults.into());
     let accounts = testnet.load.map_or(Load::DEFAULT_ACCOUNTS, |load| load.accounts);
-    fields.insert("load.accounts".to_owned(), accounts.into());
+    fields.insert(Field::of(&["load", "accounts"]), accounts.into());
     fields
 }
 
-fn is_of_chain(field: &str) -> bool {
-    matches!(field.split('.').collect::<Vec<_>>()[..], ["chain", ..] | ["nodes", _, "chain", ..])
-}
-
-fn is_secret(field: &str, secrets: &Secrets) -> bool {
-    match field.split('.').collect::<Vec<_>>()[..] {
-        ["nodes", _, "env", name] => secrets.has_variable(name),
-        ["nodes", _, "files", ref path @ .., _] => secrets.is_in_file(&path.join(".")),
-        [.., "chain", "parameters", name] => secrets.has_parameter(name),
-        _ => false,
-    }
-}
-
-fn collect(path: String, value: Value, fields: &mut BTreeMap<String, Value>) {
+fn collect(field: Field, value: Value, fields: &mut BTreeMap<Field, Value>) {
     match value {
         Value::Object(object) => {
             for (name, value) in object {
-                collect(format!("{path}.{name}"), value, fields);
+                collect(field.below(&[&name]), value, fields);
             }
         }
-        Value::Array(groups) if path == "nodes" => {
+        Value::Array(groups) if field.keys() == ["nodes"] => {
             for mut group in groups {
                 let name = group.as_object_mut().and_then(|group| group.remove("name"));
-                let name = name.as_ref().and_then(Value::as_str).unwrap_or_default().to_owned();
-                collect(format!("{path}.{name}"), group, fields);
+                collect(
+                    field.below(&[name.as_ref().and_then(Value::as_str).unwrap_or_default()]),
+                    group,
+                    fields,
+                );
             }
         }
-        value => drop(fields.insert(path, value)),
+        value => drop(fields.insert(field, value)),
     }
 }
 
 /// Formats a value as it is written in the file. A table of latencies is shown as its number of rows.
-fn text(field: &str, value: &Value) -> String {
-    match value {
+fn text(field: &Field, value: &Value) -> String {
+    match (value, &field.keys()[..]) {
         // A parameter may contain a whole file.
-        Value::String(text) if is_of_chain(field) && text.len() > 80 => {
-            format!("{} bytes", text.len())
-        }
-        Value::String(text) => text.clone(),
-        Value::Array(rows) if field == "links.matrix" => format!("a table of {} rows", rows.len()),
-        Value::Array(all) => all.iter().map(|one| text(field, one)).collect::<Vec<_>>().join(", "),
-        Value::Number(rate) if field == "load.transfersPerSecond" => format!("{rate}/s"),
-        other => other.to_string(),
+        (Value::String(text), _) if field.is_of_chain() && text.len() > 80 => format!("{} bytes", text.len()),
+        (Value::String(text), _) => text.clone(),
+        (Value::Array(rows), ["links", "matrix"]) => format!("a table of {} rows", rows.len()),
+        (Value::Array(all), _) => all.iter().map(|one| text(field, one)).collect::<Vec<_>>().join(", "),
+        (Value::Number(rate), ["load", "transfersPerSecond"]) => format!("{rate}/s"),
+        (other, _) => other.to_string(),
     }
 }
 

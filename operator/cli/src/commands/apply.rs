@@ -93,7 +93,7 @@ impl Definition {
 
 /// These changes are undone as easily as they are made, and restart no node.
 fn is_applied_by_run(difference: &Difference) -> bool {
-    difference.field == "load.transfersPerSecond" || difference.field.split('.').next() == Some("links")
+    matches!(difference.field.keys()[..], ["links", ..] | ["load", "transfersPerSecond"])
 }
 
 /// Returns an experiment's testnet if a user has already started it, after [`make_ready`].
