@@ -64,6 +64,11 @@ fn a_file_that_cannot_start_does_not_end_the_running_testnet() {
         assert!(ended.code == Some(exit::USAGE) && ended.stderr.contains("./missing"), "{ended:#?}");
         assert_eq!(lab.status("kept").nodes[0].pid, pid, "{option:?}");
     }
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = taken.local_addr().unwrap().port().to_string();
+    let ended = lab.run(&["up", "-f", &file(""), "--detach", "--fresh", "--metrics-port", &port]);
+    assert!(ended.code == Some(exit::USAGE) && ended.stderr.contains("cannot be used"), "{ended:#?}");
+    assert_eq!(lab.status("kept").nodes[0].pid, pid);
     lab.ok(&["down"]);
 }
 

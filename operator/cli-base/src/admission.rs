@@ -20,8 +20,14 @@ pub enum Purpose<'a> {
     /// For one command, which may run these experiments on it. It never replaces another testnet: if its name is in
     /// use, the target refuses it, or chooses another name and prints that.
     Run(&'a [Experiment]),
-    /// For `netsplit up`. A testnet of that name resumes with its data, unless `fresh` is set.
-    Up { fresh: bool, observe: Observe },
+    Up(Up),
+}
+
+/// The options of `netsplit up`. A testnet of that name resumes with its data, unless `fresh` is set.
+#[derive(Clone, Copy, Debug)]
+pub struct Up {
+    pub fresh: bool,
+    pub observe: Observe,
 }
 
 impl<'a> Purpose<'a> {
@@ -32,7 +38,7 @@ impl<'a> Purpose<'a> {
     pub fn experiments(self) -> &'a [Experiment] {
         match self {
             Self::Run(experiments) => experiments,
-            Self::Up { .. } => &[],
+            Self::Up(_) => &[],
         }
     }
 }
@@ -87,7 +93,7 @@ pub struct Candidate<'a> {
 impl<'a> Candidate<'a> {
     pub fn new(target: &'a dyn Target, document: Testnet, purpose: Purpose<'a>) -> Result<Self, Usage> {
         let rules = target.rules();
-        let resumes = matches!(purpose, Purpose::Up { fresh: false, .. });
+        let resumes = matches!(purpose, Purpose::Up(Up { fresh: false, .. }));
         let kept = if resumes { target.kept_spec(&document.name) } else { None };
         let resolved = Box::new(Resolved::new(&*rules, document, kept)?);
         for experiment in purpose.experiments() {

@@ -164,7 +164,7 @@ impl Target for Kubernetes {
             return Err(Usage(format!("testnet `{}` cannot start: {why}", testnet.name)).into());
         }
         operator::ensure(&self.cluster).await?;
-        let replaces_failed = matches!(purpose, Purpose::Up { .. });
+        let replaces_failed = matches!(purpose, Purpose::Up(_));
         Ok(Box::new(Prepared { target: self.clone(), testnet, replaces_failed }))
     }
 

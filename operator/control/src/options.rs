@@ -4,6 +4,7 @@
 use std::{
     io::ErrorKind,
     net::{Ipv4Addr, TcpListener},
+    ops::Range,
 };
 
 use anyhow::{Context as _, Result};
@@ -52,15 +53,20 @@ impl Observe {
             .with_context(|| format!("cannot write {}", file.display()))
     }
 
-    /// Fails if a port that `--metrics-port` requires is not available.
-    pub fn check_ports(self, nodes: usize) -> Result<(), Usage> {
-        let Some(first) = self.metrics_port else { return Ok(()) };
-        let last = usize::from(first) + nodes;
+    /// Returns the ports that `--metrics-port` takes for a testnet with this number of nodes.
+    pub fn ports(self, nodes: usize) -> Range<usize> {
+        self.metrics_port.map(usize::from).map_or(0..0, |first| first..first + nodes + 1)
+    }
+
+    /// Fails if one of these [ports](Self::ports) is not available, and is not about to be `freed` either.
+    pub fn check_ports(self, nodes: usize, freed: &Range<usize>) -> Result<(), Usage> {
+        let ports = self.ports(nodes);
         let refused = |why| {
+            let (first, last) = (ports.start, ports.end - 1);
             Usage(format!("--metrics-port needs the ports {first} to {last}, but {why}: choose another"))
         };
-        let last = u16::try_from(last).map_err(|_| refused("ports end at 65535".to_owned()))?;
-        for port in first..=last {
+        for port in ports.clone().filter(|port| !freed.contains(port)) {
+            let port = u16::try_from(port).map_err(|_| refused("ports end at 65535".to_owned()))?;
             TcpListener::bind((Ipv4Addr::LOCALHOST, port))
                 .map_err(|error| refused(format!("{port} cannot be used ({})", error.kind())))?;
         }

@@ -10,7 +10,7 @@ use netsplit_spec::{Feature, Testnet};
 
 use super::{apply, page, screen, start, start_timeout::StartTimeout, status};
 use crate::{
-    admission::{Purpose, admit},
+    admission::{Purpose, Up, admit},
     cli::UpArgs,
     documents::{self, Reader},
     output, overrides,
@@ -28,33 +28,24 @@ pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
     let testnet = documents::testnet(documents::read(args.file(), &reader)?, &file, args.testnet.as_deref())?;
     overrides::ensure_used(&reader.set, &overrides::origins(&testnet))?;
     target.check_observe(args.observe)?;
-    let running = target.get(&testnet.name).await?.filter(Found::is_alive);
-    if let Some(found) = &running {
-        let name = &testnet.name;
-        if found.belongs_to_run {
-            bail!(
-                "testnet `{name}` is in use by `netsplit run`: wait for that run to finish, or give your \
-                 testnet another name"
+    if let Some(found) = running(target, &testnet.name).await?.filter(|_| !args.fresh) {
+        if args.observe.is_given() && args.observe != found.handle.observed()? {
+            let why = format!(
+                "testnet `{0}` runs already, and {1} apply when it starts: `netsplit stop {0}`, then repeat this command",
+                testnet.name,
+                Observe::OPTIONS
             );
+            return Err(Usage(why).into());
         }
-        if !args.fresh {
-            if args.observe.is_given() && args.observe != found.handle.observed()? {
-                let why = format!(
-                    "testnet `{name}` runs already, and {} apply when it starts: `netsplit stop {name}`, then repeat this command",
-                    Observe::OPTIONS
-                );
-                return Err(Usage(why).into());
-            }
-            reader.rules.ensure_same_choice(&found.handle.current_spec().await?)?;
-            return change(target, found, &file, &testnet).await;
-        }
+        reader.rules.ensure_same_choice(&found.handle.current_spec().await?)?;
+        return change(target, &found, &file, &testnet).await;
     }
     let launch = async |interrupt: &Interrupt| {
         let ready = async {
-            let purpose = Purpose::Up { fresh: args.fresh, observe: args.observe };
+            let purpose = Purpose::Up(Up { fresh: args.fresh, observe: args.observe });
             let admitted = admit(target, testnet.clone(), purpose).await?;
-            // The data is deleted only for a testnet that can start.
-            if running.is_some() {
+            // The data is deleted only for a testnet that can start. A run may have taken the name during a pull.
+            if args.fresh && running(target, &testnet.name).await?.is_some() {
                 target.take_down(&testnet.name, false).await?;
             }
             anyhow::Ok(admitted)
@@ -62,6 +53,17 @@ pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
         interrupt.unless_signalled(ready).await??.launch(!args.detach, interrupt).await
     };
     bring_up(target, launch, start::start_timeout(target, &testnet, args.timeout), args.detach).await
+}
+
+/// Returns the running testnet of this name, or fails if a run is using the name.
+async fn running(target: &dyn Target, name: &str) -> Result<Option<Found>> {
+    let found = target.get(name).await?.filter(Found::is_alive);
+    if found.as_ref().is_some_and(|found| found.belongs_to_run) {
+        bail!(
+            "testnet `{name}` is in use by `netsplit run`: wait for that run to finish, or give your testnet another name"
+        );
+    }
+    Ok(found)
 }
 
 /// Applies the file to the running testnet; fails if they do not differ.

@@ -34,7 +34,7 @@ use super::{
     preflight, updates,
 };
 use crate::{
-    admission::{Launcher, Purpose, Resolved},
+    admission::{Launcher, Purpose, Resolved, Up},
     problem::Usage,
     shutdown::Interrupt,
     targets::{Launched, Need, runs_already},
@@ -60,12 +60,6 @@ pub struct Prepared {
     pins: Option<Pins>,
 }
 
-#[derive(Clone, Copy)]
-struct Up {
-    fresh: bool,
-    observe: Observe,
-}
-
 #[async_trait(?Send)]
 impl Launcher for Prepared {
     async fn launch(self: Box<Self>, own: bool, interrupt: &Interrupt) -> Result<Launched> {
@@ -77,6 +71,11 @@ impl Prepared {
     pub async fn new(local: &Local, resolved: Resolved, purpose: Purpose<'_>) -> Result<Self> {
         let testnet = &resolved.testnet;
         check(local, testnet).await?;
+        let up = match purpose {
+            Purpose::Run(_) => None,
+            Purpose::Up(up) => Some(up),
+        };
+        up.map_or(Ok(()), |up| check_ports(up.observe, testnet))?;
         let pins = if resolved.kept.is_some() {
             local.images.prepare_resume(&TestnetDir::of(&testnet.name)?, testnet).await?
         } else {
@@ -86,10 +85,6 @@ impl Prepared {
         for experiment in purpose.experiments() {
             local.images.prepare(testnet, Need::Upgrades(experiment), None).await?;
         }
-        let up = match purpose {
-            Purpose::Run(_) => None,
-            Purpose::Up { fresh, observe } => Some(Up { fresh, observe }),
-        };
         Ok(Self { local: local.clone(), resolved, up, pins })
     }
 
@@ -116,13 +111,13 @@ impl Prepared {
         let dir = TestnetDir::of(&self.resolved.testnet.name)?;
         loop {
             let (lock, contents) = unused_directory(&self.local, &dir).await?;
-            observe.check_ports(node_names(&self.resolved.testnet).len())?;
+            check_ports(observe, &self.resolved.testnet)?;
             let kept = (contents == Contents::Kept && !fresh).then(|| kept_spec(&dir)).transpose()?;
             if kept != self.resolved.kept {
                 // Another command has changed the directory before this one got the lock.
                 drop(lock);
                 let resolved = Resolved::new(&*self.local.rules, self.resolved.document, kept)?;
-                self = Self::new(&self.local, resolved, Purpose::Up { fresh, observe }).await?;
+                self = Self::new(&self.local, resolved, Purpose::Up(Up { fresh, observe })).await?;
                 continue;
             }
             if let Some(kept) = &kept {
@@ -157,10 +152,10 @@ pub async fn resume(local: &Local, name: &str) -> Result<Start> {
         netsplit_supervisor::check_prometheus(observe)?;
         let testnet = local.rules.resolve_unchanged(kept.clone())?;
         let resolved = Resolved { document: kept.clone(), kept: Some(kept), testnet };
-        let prepared = Prepared::new(local, resolved, Purpose::Up { fresh: false, observe }).await?;
+        let prepared = Prepared::new(local, resolved, Purpose::Up(Up { fresh: false, observe })).await?;
         let (lock, latest) = lock_stopped(local, &dir).await?;
         if Some(latest) == prepared.resolved.kept && Observe::read(&dir)? == observe {
-            observe.check_ports(node_names(&prepared.resolved.testnet).len())?;
+            check_ports(observe, &prepared.resolved.testnet)?;
             return Ok(prepared.start(dir, lock, None, observe));
         }
     }
@@ -310,6 +305,17 @@ pub async fn check(local: &Local, testnet: &Testnet) -> Result<()> {
     .await;
     of_testnet?;
     Ok(of_kernel?)
+}
+
+/// Fails if a port of `--metrics-port` is in use, unless by the running testnet that this one replaces.
+fn check_ports(observe: Observe, testnet: &Testnet) -> Result<()> {
+    let dir = TestnetDir::of(&testnet.name)?;
+    let freed = if observe.metrics_port.is_none() || lock::is_free(&dir.lock_file())? {
+        0..0
+    } else {
+        Observe::read(&dir)?.ports(node_names(&kept_spec(&dir)?).len())
+    };
+    Ok(observe.check_ports(node_names(testnet).len(), &freed)?)
 }
 
 /// Runs the additional checks for a testnet that does not resume from stored data.

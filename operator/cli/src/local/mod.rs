@@ -51,7 +51,7 @@ use crate::targets::{
     Updates, stays_down,
 };
 use crate::{
-    admission::{Launcher, Purpose, Resolved},
+    admission::{Launcher, Purpose, Resolved, Up},
     problem::{self, Usage},
     shutdown::Interrupt,
     tail,
@@ -249,7 +249,7 @@ impl Supervised {
         );
         // A program or an image that cannot be used must not cost the user a running testnet.
         let resolved = Resolved::new(&*self.local.rules, wanted.clone(), Some(self.current_spec().await?))?;
-        let purpose = Purpose::Up { fresh: false, observe: self.observed()? };
+        let purpose = Purpose::Up(Up { fresh: false, observe: self.observed()? });
         let prepared = Prepared::new(&self.local, resolved, purpose).await?;
         eprintln!("restarting testnet `{name}` with its data");
         down::take_down(&self.dir, true).await?;
