@@ -92,7 +92,7 @@ impl Rules for MachineRules {
             }
             format!(
                 "there is no program `{program}` on the PATH: for a program next to this file, \
-             write `./{program}`"
+                 write `./{program}`"
             )
         };
         Some(FieldError { field: format!("{field}.run"), message })
@@ -125,12 +125,12 @@ impl Rules for MachineRules {
         Err(Usage(if running.in_images {
             format!(
                 "testnet `{name}` runs in its images, and `--images never` applies only when it starts: run `netsplit stop \
-             {name}`, then `netsplit start {name} --images never`"
+                 {name}`, then `netsplit start {name} --images never`"
             )
         } else {
             format!(
                 "testnet `{name}` runs this machine's programs instead of its images: run `netsplit stop {name}`, then \
-             `netsplit start {name} --images always`, or pass `--images never` to use it as it is"
+                 `netsplit start {name} --images always`, or pass `--images never` to use it as it is"
             )
         }))
     }

@@ -1,6 +1,5 @@
 //! A testnet that a search keeps from one run to the next.
 
-use anyhow::Result;
 use netsplit_explore::Finding;
 use netsplit_report::search::Folder;
 use netsplit_spec::Testnet;
@@ -34,24 +33,20 @@ impl Kept {
     /// Takes the testnet down, if there is one.
     pub async fn end(kept: Option<Self>, target: &dyn Target, folder: &Folder) {
         let Some(Self { launched, wanted, .. }) = kept else { return };
-        let Some((number, node)) = wanted else { return run::take_down(launched).await };
-        match save(target, &launched.name, &node, folder, number).await {
-            Ok(false) => return run::take_down(launched).await,
-            Ok(true) => {}
-            Err(error) => {
-                eprintln!("error: cannot keep the folder of {node} for finding {number}: {error:#}");
-            }
+        let data = wanted.and_then(|(number, node)| {
+            Some((number, target.node_folder(&launched.name, &node).transpose()?, node))
+        });
+        let Some((number, data, node)) = data else { return run::take_down(launched).await };
+        let save = async {
+            // A copy of a running node's folder would not be consistent.
+            target.take_down(&launched.name, true).await?;
+            folder.keep_data(number, &node, &data?)
+        };
+        if let Err(error) = save.await {
+            eprintln!("error: cannot keep the folder of {node} for finding {number}: {error:#}");
         }
         if let Err(error) = target.take_down(&launched.name, false).await {
             eprintln!("error: cannot take down {}: {error:#}", launched.name);
         }
     }
-}
-
-/// Stops the testnet and copies a node's folder. Returns `false`, and does neither, if the target has no such folders.
-async fn save(target: &dyn Target, testnet: &str, node: &str, folder: &Folder, finding: u32) -> Result<bool> {
-    let Some(data) = target.node_folder(testnet, node)? else { return Ok(false) };
-    // A copy of a running node's folder would not be consistent.
-    target.take_down(testnet, true).await?;
-    folder.keep_data(finding, node, &data).map(|()| true)
 }

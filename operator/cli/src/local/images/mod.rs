@@ -126,11 +126,11 @@ impl Images {
                 }
             };
             return Err(Usage(format!(
-            "{why}. `netsplit up --fresh` deletes the testnet's data and looks its images up again. To keep the data, \
-             give the new image another tag, or write {image}@{} for the old one, and run `netsplit up`",
-            pinned.digest
-        ))
-        .into());
+                "{why}. `netsplit up --fresh` deletes the testnet's data and looks its images up again. To keep the data, \
+                 give the new image another tag, or write {image}@{} for the old one, and run `netsplit up`",
+                pinned.digest
+            ))
+            .into());
         }
         Ok(())
     }
