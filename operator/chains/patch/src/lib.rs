@@ -101,8 +101,7 @@ pub fn apply(format: Format, file: &[u8], edits: &[Edit]) -> Result<String, Erro
     match format {
         Format::Json => Ok(json::write(&edited(json::read(text)?, edits, json::read)?)),
         Format::Toml => toml::write(edited(toml::read(text)?, edits, toml::from_json)?),
-        // Every JSON scalar is also a YAML scalar.
-        Format::Yaml => Ok(yaml::write(&edited(yaml::read(text)?, edits, json::read)?)),
+        Format::Yaml => Ok(yaml::write(&edited(yaml::read(text)?, edits, yaml::from_json)?)),
     }
 }
 

@@ -37,6 +37,15 @@ fn other_values_stay_exactly_as_they_were() {
 }
 
 #[test]
+fn a_number_in_yaml_has_no_exponent() {
+    let patched =
+        apply(Format::Yaml, b"a: 1e3", &[add("b", r#"[1e-7, {"c": 2e+20}, "1e5", true]"#)]).unwrap();
+    let expected =
+        "a: 1e3\n\"b\":\n  - 0.0000001\n  -\n    \"c\": 200000000000000000000.0\n  - \"1e5\"\n  - true\n";
+    assert_eq!(patched, expected);
+}
+
+#[test]
 fn an_edit_that_cannot_have_its_effect_is_an_error() {
     let deep = "[".repeat(100) + &"]".repeat(100);
     for (format, file, edit, words) in [

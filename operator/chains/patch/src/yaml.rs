@@ -5,7 +5,7 @@ use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};
 
 use crate::{
     Error, MAX_DEPTH,
-    json::quoted,
+    json::{self, quoted},
     tree::{Key, Tree},
 };
 
@@ -64,6 +64,26 @@ fn key(events: &mut Events<'_>) -> Result<Option<Key>, Error> {
 
 fn is_plain(text: &str, style: ScalarStyle) -> bool {
     style == ScalarStyle::Plain && !text.contains('\n')
+}
+
+/// Every JSON scalar is also a YAML scalar, but parsers of YAML 1.1 read a number such as `1e-7` as a string.
+pub(crate) fn from_json(text: &str) -> Result<Tree<String>, Error> {
+    let mut tree = json::read(text)?;
+    expand_exponents(&mut tree);
+    Ok(tree)
+}
+
+fn expand_exponents(tree: &mut Tree<String>) {
+    match tree {
+        Tree::List(items) => items.iter_mut().for_each(expand_exponents),
+        Tree::Map(entries) => entries.iter_mut().for_each(|(_, value)| expand_exponents(value)),
+        Tree::Scalar(text) => match text.parse::<f64>() {
+            Ok(number) if text.contains(['e', 'E']) => {
+                *text = if number.fract() == 0.0 { format!("{number}.0") } else { number.to_string() };
+            }
+            _ => {}
+        },
+    }
 }
 
 pub(crate) fn write(tree: &Tree<String>) -> String {
