@@ -58,15 +58,24 @@ fn ceremony_fingerprint(testnet: &Testnet) -> Result<Option<String>> {
     Ok(Some(job.fingerprint()?))
 }
 
-/// Returns a testnet of four validators, for checking a Chain whose file defines no testnet.
+/// Returns a testnet of four validators, for checking a Chain whose file defines no testnet. Its blocks are
+/// quick, unless the Chain accepts only slower ones.
 pub fn trial(chain: &Arc<Declaration>) -> Result<Testnet> {
+    let quick = trial_with(chain, "500ms")?;
+    if validate(&quick).is_ok() {
+        return Ok(quick);
+    }
+    Ok(Some(trial_with(chain, "3s")?).filter(|slow| validate(slow).is_ok()).unwrap_or(quick))
+}
+
+fn trial_with(chain: &Arc<Declaration>, block_time: &str) -> Result<Testnet> {
     let text = serde_json::json!({
         "apiVersion": netsplit_spec::API_VERSION,
         "kind": "Testnet",
         "metadata": { "name": "chain-check" },
         "spec": {
             "chain": { "name": chain.name, "parameters": chain.example_parameters() },
-            "consensus": { "bft": { "blockTime": "500ms" } },
+            "consensus": { "bft": { "blockTime": block_time } },
             "nodes": [{ "name": "validator", "role": "validator", "count": 4 }],
         },
     });

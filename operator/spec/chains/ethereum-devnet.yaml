@@ -63,6 +63,11 @@ spec:
       ]
   setup:
     commands:
+      - if: parameters.fuluEpoch < 0 or parameters.gloasEpoch < 0
+        refuse: "the parameters `fuluEpoch` and `gloasEpoch` cannot be negative: write an epoch from 0 on"
+      # A group's own settings may replace Prysm.
+      - if: blockSeconds < 2 and nodes | rejectattr('customized') | list
+        refuse: "Prysm needs slots of at least two seconds: set `blockTime` to 2s or more"
       - ethereumGenesis:
           chainId: "{{ parameters.chainId }}"
           preset: "{{ parameters.preset }}"

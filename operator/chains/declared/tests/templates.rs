@@ -28,9 +28,10 @@ fn plan(chain: &str, name: &str) -> Result<TestnetPlan, String> {
     let parameters = bundled::find(name).map(|chain| json!(chain.declaration().example_parameters()));
     let parameters = parameters.unwrap_or_default();
     let role = if name == "etcd" { "validator" } else { "full" };
+    let block_time = if name == "ethereum-devnet" { "2s" } else { "1s" };
     let text = format!(
         "{chain}\n---\napiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: golden}}\nspec:\n  seed: 7\n  \
-         chain: {{name: {name}, parameters: {parameters}}}\n  consensus: {{bft: {{blockTime: 1s}}}}\n  \
+         chain: {{name: {name}, parameters: {parameters}}}\n  consensus: {{bft: {{blockTime: {block_time}}}}}\n  \
          nodes: [{{name: validator, role: validator, count: 2}}, {{name: full, role: {role}}}]\n"
     );
     let mut documents = netsplit_spec::parse(&text, "c.yaml").map_err(|problems| problems.to_string())?;

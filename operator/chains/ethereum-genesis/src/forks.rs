@@ -71,7 +71,7 @@ pub(crate) fn check(settings: &Settings) -> Result<(), SettingsError> {
                 "but the genesis can be at Fulu at most: write 1 or more".to_owned()
             }
             (Some(epoch), _) if settings.time_of(epoch) > MAX_NUMBER => {
-                "which is too far ahead: write `never`".to_owned()
+                "which is too far ahead: write an earlier one, or leave the fork out".to_owned()
             }
             (Some(epoch), (before, start)) if start.is_none_or(|start| epoch < start) => {
                 format!("before `{before}`: give `{before}` the same or an earlier epoch")

@@ -78,6 +78,21 @@ spec: {{chain: {{name: ethereum-devnet}}, blockTime: 2s, nodes: [{nodes}]}}"
 }
 
 #[test]
+fn the_devnet_refuses_a_negative_epoch_and_slots_that_are_too_short_for_prysm() {
+    let chain = bundled::find("ethereum-devnet").unwrap().text;
+    let validate = |parameters: &str, slot: &str, group: &str| {
+        let plan = plan_of(&format!(
+            "{chain}---\napiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: t}}
+spec: {{chain: {{name: ethereum-devnet, parameters: {{{parameters}}}}}, blockTime: {slot}, nodes: [{{name: a, {group}}}]}}"
+        ));
+        Declared::new(&plan, None).unwrap().validate().map_err(|error| error.to_string())
+    };
+    assert!(validate("fuluEpoch: -1", "2s", "").unwrap_err().contains("cannot be negative"));
+    assert!(validate("", "1s", "").unwrap_err().contains("set `blockTime` to 2s"));
+    assert_eq!(validate("", "1s", "sidecars: [{name: beacon, command: other}]"), Ok(()));
+}
+
+#[test]
 fn only_active_entries_have_images_programs_and_metrics() {
     let plan = plan("sidecars: [{name: execution, command: besu, image: besu, metricsPath: /besu}]");
     let chain = Declared::new(&plan, None).unwrap();
