@@ -15,7 +15,10 @@ pub enum TrialError {
     NotStarted(#[from] LoadError),
     #[error("a transfer was not accepted: {0}")]
     NotAccepted(String),
-    #[error("a transfer failed in its block: check the gas, the accounts' balances and `block.success`")]
+    #[error(
+        "a transfer failed in its block: check that the genesis allows transfers, and check the gas, the accounts' \
+         balances and `block.success`"
+    )]
     Failed,
     #[error("a transaction that was meant to fail has succeeded: check `block.results` and `block.success`")]
     NotFailed,

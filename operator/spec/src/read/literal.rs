@@ -58,9 +58,11 @@ fn unquoted(text: &str) -> Result<Json, String> {
             }
             Err(format!("`{shown}` would be rounded to {number}: write that, or the string `\"{shown}\"`"))
         }
+        // Kubernetes would round a larger number.
         _ if is_number => Err(format!(
-            "`{shown}` is not a plain decimal number within 64 bits: write one, or the string `\"{shown}\"`. In a patch, \
-             the template `\"{{{{ {shown} }}}}\"` gives a larger number"
+            "`{shown}` is not a plain decimal number of at most {}: write one, or the string `\"{shown}\"`. In a \
+             patch, the template `\"{{{{ {shown} }}}}\"` gives a larger number",
+            i64::MAX
         )),
         _ => Ok(text.into()),
     }

@@ -67,7 +67,7 @@ fn wrong_parameters_are_refused() {
         (PARAMETERS, "word: a, sizze: 1", "did you mean `size`?"),
         (PARAMETERS, "word: 1", "expected a string"),
         (PARAMETERS, "word: a, size: '1'", "expected a whole number"),
-        (PARAMETERS, "word: a, size: 99999999999999999999", "within 64 bits"),
+        (PARAMETERS, "word: a, size: 99999999999999999999", "of at most 9223372036854775807"),
         (PARAMETERS, "word: 0.100000000000000001", "would be rounded to 0.1"),
         (PARAMETERS, "word: off", "is ambiguous"),
         (PARAMETERS, "word: {from: a.txt}", "`from` works only"),
