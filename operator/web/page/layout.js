@@ -29,7 +29,7 @@ export function arrange(layout, islands, width, height) {
     const [x, y] = isWide ? [width * middle, height / 2] : [width / 2, height * middle];
     const radius = (length) => Math.max(length / 2 - MARGIN, length * (island.length > MAX_ON_CIRCLE.any ? 0.43 : 0.25));
     const [rx, ry] = [Math.min(radius(w), 1.5 * radius(h)), Math.min(radius(h), 1.5 * radius(w))];
-    for (const [node, distance, angle] of polar(layout, island, isWide)) {
+    for (const [node, distance, angle] of polar(layout, island, isWide, shown.length > 1)) {
       points[node] = { x: x + rx * distance * Math.cos(angle), y: y + ry * distance * Math.sin(angle) };
     }
   }
@@ -41,7 +41,7 @@ export function arrange(layout, islands, width, height) {
 }
 
 /** Returns each node with its distance from the island's centre, from 0 to 1, and its angle. */
-function polar(layout, island, isWide) {
+function polar(layout, island, isWide, isInRow) {
   if (island.length === 1) return [[island[0], 0, 0]];
   const isRing = island.every((node) => layout[node].neighbours?.length === 2);
   if (island.length > MAX_ON_CIRCLE[isRing ? "ring" : "any"]) {
@@ -52,7 +52,9 @@ function polar(layout, island, isWide) {
   const around = island.filter((node) => !hub.includes(node));
   if (!isRing) around.sort((a, b) => layout[a].zone - layout[b].zone);
   // A pair is placed perpendicular to the row of islands. Any other even number of nodes has two at the top.
-  const turn = (around.length === 2 ? isWide : around.length % 2) ? 0 : 0.5;
+  const upright = (around.length === 2 ? isWide : around.length % 2) ? 0 : 0.5;
+  // In a row, the links within an upright island would lie on those between the islands.
+  const turn = isInRow && around.length > 2 ? upright + 0.125 : upright;
   const angle = (place) => 2 * Math.PI * ((place - turn) / around.length - 0.25);
   return [...hub.map((node) => [node, 0, 0]), ...around.map((node, place) => [node, 1, angle(place)])];
 }
