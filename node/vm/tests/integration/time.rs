@@ -1,5 +1,5 @@
 //! Tests that fuel bounds time: whatever a contract is made of, a unit of fuel takes at most 5 times as long
-//! as in a plain loop.
+//! as in a plain loop, apart from waits for main memory.
 //!
 //! `cargo test --workspace --test integration time:: -- --nocapture` prints each ratio.
 

@@ -145,10 +145,11 @@ pub fn loops() -> Vec<Extreme> {
     let hand_up = format!("(block (result {}) i64.const 0 ", i64s(8)).repeat(100);
     let drops = "drop ".repeat(8);
     let recursion = "(func $down (param i32) local.get 0 if local.get 0 i32.const 1 i32.sub call $down end)";
-    // Each word of the memory points to another one far away, in one cycle.
-    let scatter = "(loop (i32.store (local.get $zero) (i32.and (i32.const 0x1f_ffc0)
+    // Each word points to another one, in one cycle of 16 KiB. A larger one would measure the machine's caches, whose
+    // delay differs tenfold between two allocations.
+    let scatter = "(loop (i32.store (local.get $zero) (i32.and (i32.const 0x3fc0)
             (i32.add (i32.mul (local.get $zero) (i32.const 1664525)) (i32.const 0x3c6e_f340))))
-        (br_if 0 (local.tee $zero (i32.and (i32.const 0x1f_ffc0) (i32.add (local.get $zero) (i32.const 64))))))";
+        (br_if 0 (local.tee $zero (i32.and (i32.const 0x3fc0) (i32.add (local.get $zero) (i32.const 64))))))";
     let chase = format!("{scatter} (loop local.get $zero {} local.set $zero br 0)", "i32.load ".repeat(200));
     vec![
         often("empty loops", "", "loop end"),
@@ -189,7 +190,7 @@ pub fn loops() -> Vec<Extreme> {
                 "i64.const -1 i64.xor i64.const 3 i64.div_u ".repeat(200)
             ),
         ),
-        with("scattered loads", "", &chase),
+        with("dependent loads", "", &chase),
     ]
 }
 
