@@ -1,7 +1,7 @@
 //! The essential Kubernetes scenarios, which `make test` runs: an installation and a split, a shaped link, and
 //! a takeover.
 
-use std::time::Duration;
+use std::{thread::sleep, time::Duration};
 
 use netsplit_e2e::{Edit as _, Lab, until};
 
@@ -98,11 +98,14 @@ fn a_link_is_shaped_and_measured(here: &Installed<'_>) {
     assert!(healed.starts_with("healed link-"), "{healed}");
 }
 
-/// The operator is killed at the beginning of a split, which lasts long enough for another one to start.
+/// The operator is killed early in a split, which lasts long enough for another one to start.
 fn another_operator_adopts_a_fault(here: &Installed<'_>) {
-    let experiment = split_brain(Duration::from_secs(20)).edited("name: split-brain", "name: adopted");
+    let experiment = split_brain(Duration::from_secs(25)).edited("name: split-brain", "name: adopted");
     here.namespace.apply(&experiment);
     here.until_fault_is("adopted", "proven");
+    // A block that was in flight may come until the limit of `stall`, and a successor could not tell its time. The
+    // operator stores its state at least every two seconds.
+    sleep(Duration::from_secs(4));
     here.kill_operator();
     let (phase, status) = here.verdict("adopted");
     assert_eq!(phase, "Passed", "{status}");

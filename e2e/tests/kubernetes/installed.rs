@@ -199,11 +199,13 @@ impl<'a> Installed<'a> {
         self.wait_for("testnet/quickstart", "condition=Ready");
     }
 
-    /// Waits until an experiment is complete. Returns its phase, and its whole status for use in messages.
+    /// Waits until an experiment is complete. Returns its phase, and its reasons and whole status for use in messages.
     pub fn verdict(&self, experiment: &str) -> (String, String) {
         let object = format!("experiment/{experiment}");
         self.wait_for(&object, "condition=Complete");
-        (self.get(&object, ".status.phase"), self.get(&object, ".status"))
+        let [phase, reasons, status] =
+            [".status.phase", ".status.reasons", ".status"].map(|path| self.get(&object, path));
+        (phase, format!("{reasons}\n{status}"))
     }
 
     pub fn until_fault_is(&self, experiment: &str, state: &str) {
