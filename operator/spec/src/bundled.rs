@@ -116,7 +116,8 @@ pub fn removal(name: &str) -> Option<String> {
 
 impl Bundled {
     pub fn declaration(&self) -> Arc<Declaration> {
-        let read = || match crate::parse(self.text, &format!("{}.yaml", self.name)).as_deref() {
+        // An example, and thus a user's file, may have the chain's name.
+        let read = || match crate::parse(self.text, &format!("bundled {}.yaml", self.name)).as_deref() {
             Ok([Document::Chain(declaration)]) => Arc::new(Declaration {
                 bundled_as: Some(declaration.digest()),
                 ..Declaration::clone(declaration)

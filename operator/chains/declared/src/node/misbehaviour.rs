@@ -100,7 +100,8 @@ fn nodes_by_validator(
             ids.error(format!("gives {} for {name}, not {wanted}", values::shown(&value)))
         })?;
         if nodes.len() + own.len() > MAX_VALIDATORS {
-            return Err(ids.error(format!("gives more than {MAX_VALIDATORS} IDs: use fewer validators")));
+            let advice = "give the testnet fewer validators, less stake, or fewer keys for each";
+            return Err(ids.error(format!("gives more than {MAX_VALIDATORS} IDs: {advice}")));
         }
         for id in own {
             if let Some(other) = nodes.insert(id.clone(), node.index).filter(|other| *other != node.index) {
