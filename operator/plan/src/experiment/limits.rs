@@ -22,8 +22,8 @@ pub const PENDING_MS: u64 = 60_000;
 /// How long Pending also waits for the blocks that polled nodes had before the run. A node that stays behind
 /// for longer is judged by its lag.
 pub const EARLIER_BLOCKS_MS: u64 = 3_000;
-/// After this much of [`PENDING_MS`], the timeline says what the run is waiting for.
-pub const PENDING_NOTE_MS: u64 = 2_000;
+/// After a wait of this length before the first fault, the timeline says what the run is waiting for.
+pub const WAIT_NOTE_MS: u64 = 2_000;
 /// How much longer than configured the baseline waits for progress. It always waits at least 20 block times.
 pub const BASELINE_WAIT_MS: u64 = 30_000;
 /// The nodes are audited once the baseline is overdue by this much.

@@ -151,7 +151,8 @@ impl Scheduler<'_> {
             ending.add(Weight::Interception, problem.clone());
         }
         let phase = ending.phase();
-        let lasted_ms = record.now_ms.saturating_sub(record.known_zero_ms.unwrap_or(record.started_ms));
+        let lasted_ms =
+            record.now_ms.saturating_sub(self.schedule.baseline_since_ms.unwrap_or(record.started_ms));
         self.recorder.enter(phase);
         self.log.note(TimelineKind::Verdict, phase.as_str());
         Some(Verdict { phase, expectations, problems: ending.problems().cloned().collect(), lasted_ms })

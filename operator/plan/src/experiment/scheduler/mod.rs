@@ -22,6 +22,8 @@ use super::{
 pub(crate) struct Schedule {
     /// The time since which Pending has been waiting only for blocks from before the run.
     reading_since_ms: Option<u64>,
+    /// When the baseline began. The run's clock cannot tell, because it is set back after a long baseline.
+    baseline_since_ms: Option<u64>,
     /// Each node's height when the baseline began.
     baseline_heights: Vec<u64>,
     /// Whether the timeline has said that the run waits for a silent node.

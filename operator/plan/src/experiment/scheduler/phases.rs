@@ -10,7 +10,7 @@ use crate::{
     expectations::Judge,
     experiment::{
         Phase, TimelineKind,
-        limits::{EARLIER_BLOCKS_MS, PENDING_MS, PENDING_NOTE_MS, watch_ms},
+        limits::{EARLIER_BLOCKS_MS, PENDING_MS, WAIT_NOTE_MS, watch_ms},
         log::seconds,
         rules::{
             conclusion::{can_conclude, has_settled},
@@ -65,7 +65,7 @@ impl Scheduler<'_> {
         // The crash points and their faults have time limits of their own.
         let unwatched = unwatched.filter(|_| !awaits_first_start);
         if let Some(node) = unwatched
-            && (record.last_step_ms..record.now_ms).contains(&(record.started_ms + PENDING_NOTE_MS))
+            && (record.last_step_ms..record.now_ms).contains(&(record.started_ms + WAIT_NOTE_MS))
         {
             let what = if node.up { "has not reported its blocks" } else { "does not run" };
             self.log.note(TimelineKind::Note, format!("waiting for {}, which {what}", node.name));
@@ -100,6 +100,7 @@ impl Scheduler<'_> {
             return;
         }
         self.schedule.baseline_heights = nodes.iter().map(|node| node.height).collect();
+        self.schedule.baseline_since_ms = Some(now_ms);
         self.recorder.begin_baseline();
         self.enter(Phase::Baseline, "all nodes up; waiting for finalized blocks");
     }
@@ -126,8 +127,13 @@ impl Scheduler<'_> {
             node.up && node.is_honest() && (node.height <= **height || !is_fresh)
         });
         let is_overdue = record.has_waited_enough(now_ms - record.running_ms, 20);
-        let wants_more = record.pace.is_unknown(record.block_time_ms)
-            || awaits_earlier_transfers(&record, self.judges, observed);
+        let awaits_transfers = awaits_earlier_transfers(&record, self.judges, observed);
+        if awaits_transfers && (record.last_step_ms..now_ms).contains(&(record.running_ms + WAIT_NOTE_MS)) {
+            let text =
+                "waiting until the transfers from before the run are final, which would distort `latency`";
+            self.log.note(TimelineKind::Note, text);
+        }
+        let wants_more = awaits_transfers || record.pace.is_unknown(record.block_time_ms);
         if stalled.is_none() && nodes.iter().any(|node| node.up) && (is_overdue || !wants_more) {
             // Faults are timed from the baseline's end, however long it took.
             self.recorder.set_clock(self.recorder.baseline_ms);

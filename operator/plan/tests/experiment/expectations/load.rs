@@ -118,14 +118,19 @@ fn latency_leaves_out_transfers_from_before_the_baselines_end() {
 #[test]
 fn latency_makes_the_baseline_wait_for_transfers_of_an_earlier_run() {
     // Other transfers wait behind the lost one until it is final at 9 s.
-    let delayed = loaded(|now, _, load| {
+    let mut delayed = loaded(|now, _, load| {
         if now < 9_000 {
             load.waiting.record((now + 4_000) * 1_000, 1);
         } else {
             load.latencies.record(3_000_000, 100);
         }
     });
-    assert!(said(delayed, LATENCY).starts_with("Passed"));
+    let run = delayed.run(&expecting(LATENCY), &|_| false);
+    assert_eq!(run.verdict.phase.as_str(), "Passed");
+    let notes =
+        run.state.timeline().iter().filter(|event| event.text.starts_with("waiting until the transfers"));
+    assert_eq!(notes.count(), 1);
+    assert_eq!(run.verdict.lasted_ms, run.ended_at - STEP, "the wait is part of the run");
     let lost_for_good = loaded(|now, _, load| load.waiting.record((now + 4_000) * 1_000, 1));
     assert!(said(lost_for_good, LATENCY).starts_with("Passed"), "the wait has an end");
 }
