@@ -7,17 +7,16 @@ use std::{
     path::Path,
 };
 
-use netsplit_container::{
-    command_line::CommandLine, home, listener::VOLUME_HINT, sidecars::Container, spawn::not_started,
-};
+use netsplit_container::{home, listener::VOLUME_HINT};
 use netsplit_shim_protocol::{
     files::remove,
-    launch::{File, Launch, MAIN_PROCESS, RECORDS, RESULT_WRITTEN, Sidecar},
+    launch::{File, Launch, MAIN_PROCESS, RECORDS, RESULT_WRITTEN},
     launch_error::LaunchError,
     patcher::Patcher,
 };
 
 use crate::{
+    init::{self, Pipes},
     joining, listeners,
     patches::{self, PatchedFiles},
 };
@@ -50,8 +49,8 @@ pub(crate) fn take_join(launch: &mut Launch, shared: Option<&Path>, folder: &Pat
     joining::add_stored(launch, folder)
 }
 
-/// Prepares the folder, so that the node can start in it.
-pub(crate) fn prepare(launch: &Launch, folder: &Path, patcher: Patcher) -> Result<(), LaunchError> {
+/// Prepares the folder, so that the node can start in it. Returns the pipes of the sidecars whose `init` has run.
+pub(crate) fn prepare(launch: &Launch, folder: &Path, patcher: Patcher) -> Result<Pipes, LaunchError> {
     let cannot = |what: &'static str| {
         move |error: io::Error| {
             let hint = if error.kind() == ErrorKind::PermissionDenied { VOLUME_HINT } else { "" };
@@ -82,9 +81,10 @@ pub(crate) fn prepare(launch: &Launch, folder: &Path, patcher: Patcher) -> Resul
         let written = patched.forget(&file.path).and_then(|()| write_file(file, folder));
         written.map_err(|error| format!("cannot write {}: {error}", file.path))?;
     }
+    let mut pipes = Pipes::default();
     if !launch.init.is_empty() && !folder.join(READY).exists() {
         forget(folder).map_err(cannot("record the start of `init`"))?;
-        run_init(launch, &launch.init, folder, None)?;
+        init::run(launch, &launch.init, folder, None, &mut pipes)?;
         fs::rename(folder.join(WIPE_MARKER), folder.join(READY))
             .map_err(cannot("record the end of `init`"))?;
     }
@@ -99,34 +99,12 @@ pub(crate) fn prepare(launch: &Launch, folder: &Path, patcher: Patcher) -> Resul
         if is_new {
             forget(folder).map_err(cannot("record the start of `init`"))?;
         }
-        run_init(launch, init, folder, sidecar)?;
+        init::run(launch, init, folder, sidecar, &mut pipes)?;
         write_atomically(folder, &ready, 0o644, &[])
             .and_then(|()| remove(&folder.join(WIPE_MARKER)))
             .map_err(cannot("record the end of `init`"))?;
     }
-    Ok(())
-}
-
-fn run_init(
-    launch: &Launch,
-    commands: &[Vec<String>],
-    folder: &Path,
-    sidecar: Option<&Sidecar>,
-) -> Result<(), LaunchError> {
-    let mut container = sidecar.and_then(Container::of);
-    listeners::settle().map_err(|error| format!("cannot start `init`: {error}"))?;
-    for (step, words) in (1..).zip(commands) {
-        let command = CommandLine::of(launch, words, folder, sidecar);
-        let status = match &mut container {
-            Some(container) => container.run(&command)?,
-            None => command.build()?.status().map_err(|error| not_started(&words[0], &error))?,
-        };
-        if !status.success() {
-            // The arguments may be secret. `compare` identifies this failure by its text.
-            return Err(format!("step {step} (`{}`) of `init` has failed ({status})", words[0]).into());
-        }
-    }
-    Ok(())
+    Ok(pipes)
 }
 
 /// Returns whether the file in the node's folder stays as it is. Changes that `init` or the node has made

@@ -15,6 +15,7 @@ pub mod control;
 pub mod cpu_meter;
 pub mod folder;
 pub mod host_variables;
+mod init;
 mod joining;
 mod launcher;
 pub mod listeners;
@@ -53,6 +54,7 @@ use nix::sys::{
 
 use crate::{
     folder::{prepare, take_join},
+    init::Pipes,
     member::Member,
 };
 
@@ -64,14 +66,13 @@ pub fn run(file: &Path, patcher: Patcher) -> Result<u8, LaunchError> {
     take_join(&mut launch, shared_folder().as_deref(), &folder)
         .map_err(|error| format!("cannot read what the node has got for its `join`: {error}"))?;
     launch.upgrade(Upgrade::from_environment()?);
-    if !launch.is_laid_out {
-        prepare(&launch, &folder, patcher)?;
-    }
+    let mut pipes = if launch.is_laid_out { Pipes::default() } else { prepare(&launch, &folder, patcher)? };
     let awaited = |port: Option<u16>| port.map(|port| (port, launch.port_limit()));
     let mut members = Vec::new();
     for sidecar in &launch.sidecars {
         let command = CommandLine::of(&launch, &sidecar.command, &folder, Some(sidecar));
-        let mut member = Member::new(&sidecar.name, command, awaited(sidecar.port))?;
+        let mut member =
+            Member::new(&sidecar.name, command, awaited(sidecar.port), pipes.take(&sidecar.name)?);
         member.container = Container::of(sidecar);
         members.push(member);
     }
@@ -79,14 +80,15 @@ pub fn run(file: &Path, patcher: Patcher) -> Result<u8, LaunchError> {
         MAIN_PROCESS,
         CommandLine::of(&launch, &launch.command, &folder, None),
         awaited(launch.own_port),
-    )?);
+        pipes.take(MAIN_PROCESS)?,
+    ));
     supervise(members, launch.grace.unwrap_or(GRACE))
 }
 
 /// Works like [`run`] for a node that needs nothing but its command, and that inherits the environment.
 pub fn run_command(words: &[String]) -> Result<u8, LaunchError> {
     let command = CommandLine { words: words.to_vec(), ..CommandLine::default() };
-    supervise(vec![Member::new(MAIN_PROCESS, command, None)?], GRACE)
+    supervise(vec![Member::new(MAIN_PROCESS, command, None, Pipes::default().take(MAIN_PROCESS)?)], GRACE)
 }
 
 fn supervise(members: Vec<Member>, grace: Duration) -> Result<u8, LaunchError> {

@@ -28,7 +28,8 @@ use netsplit_shim_protocol::{
 use nix::{sys::signal::Signal, unistd::Pid};
 
 use crate::{
-    log_writer, redirection::RedirectionCheck, relays::Readers, shutdown_evidence::ShutdownEvidence,
+    init::Pipe, log_writer, redirection::RedirectionCheck, relays::Readers,
+    shutdown_evidence::ShutdownEvidence,
 };
 
 const MAX_LOOK_PAUSE: Duration = Duration::from_millis(500);
@@ -78,10 +79,13 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    pub fn new(name: &str, command: CommandLine, port: Option<(u16, Duration)>) -> Result<Self, String> {
-        let (output, writer) = spawn::output_pipe()
-            .map_err(|error| format!("cannot make a pipe for the output of `{name}`: {error}"))?;
-        Ok(Self {
+    pub fn new(
+        name: &str,
+        command: CommandLine,
+        port: Option<(u16, Duration)>,
+        (output, writer): Pipe,
+    ) -> Self {
+        Self {
             name: name.to_owned(),
             command,
             container: None,
@@ -104,7 +108,7 @@ impl Member {
             is_ended: false,
             started: Started::default(),
             memory: (0, Instant::now()),
-        })
+        }
     }
 
     pub fn output(&self) -> BorrowedFd<'_> {

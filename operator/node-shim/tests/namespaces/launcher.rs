@@ -131,7 +131,7 @@ fn each_process_runs_in_its_container_and_a_restarted_sidecar_in_its_new_one() {
             name: name.to_owned(),
             command: report.clone(),
             image: image.map(str::to_owned),
-            init: vec![shell(&format!("echo {name} >>/made"))],
+            init: vec![shell(&format!("echo {name} >>/made; printf prepared >&2"))],
             port: None,
         };
         let launch = Launch {
@@ -142,6 +142,7 @@ fn each_process_runs_in_its_container_and_a_restarted_sidecar_in_its_new_one() {
             ..Launch::default()
         };
         let mut node = Node::start(lab, &launch);
+        node.until_logged("[sidecar plain] prepared\n[sidecar app] prepared\n");
         node.until_logged("[sidecar plain] main has init plain.\n");
         node.until_logged("[sidecar app] app1 has app.\n");
         until("the node runs", LIMIT, || node.log().lines().any(|line| line == "main has init plain."));

@@ -8,7 +8,6 @@ use std::{
     },
     path::PathBuf,
     process::ExitStatus,
-    thread,
     time::Duration,
 };
 
@@ -21,11 +20,7 @@ use nix::{
 };
 
 use super::message::{Message, ProcessId};
-use crate::{
-    command_line::CommandLine,
-    kernel::{ProcessTable, TICK},
-    reaper::Reaped,
-};
+use crate::{command_line::CommandLine, kernel::ProcessTable, reaper::Reaped};
 
 /// The time without a reply after which a container counts as lost.
 const REPLY_LIMIT: Duration = Duration::from_mins(1);
@@ -83,14 +78,19 @@ impl Container {
         }
     }
 
-    /// Runs a command to its end, with the launcher's own output.
-    pub fn run(&mut self, command: &CommandLine) -> Result<ExitStatus, LaunchError> {
+    /// Runs a command to its end, and calls `wait` each time before it looks for that end.
+    pub fn run(
+        &mut self,
+        command: &CommandLine,
+        output: BorrowedFd<'_>,
+        mut wait: impl FnMut() -> Result<(), LaunchError>,
+    ) -> Result<ExitStatus, LaunchError> {
         let mut process = None;
         loop {
             if process.is_none() {
-                process = self.start(command, io::stdout().as_fd())?;
+                process = self.start(command, output)?;
             }
-            thread::sleep(TICK);
+            wait()?;
             if let Some((_, status)) = self.reap().exits.into_iter().find(|(pid, _)| Some(*pid) == process) {
                 return Ok(status);
             }

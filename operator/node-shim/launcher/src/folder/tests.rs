@@ -1,5 +1,8 @@
 use std::os::unix::fs::MetadataExt as _;
 
+use netsplit_container::command_line::CommandLine;
+use netsplit_shim_protocol::launch::Sidecar;
+
 use super::*;
 use crate::patches::tests::append;
 
