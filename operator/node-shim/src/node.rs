@@ -8,7 +8,7 @@ use netsplit_shim_protocol::{BY_SIGNAL, FaultAction, Lease, ProcessFault, Reques
 use nix::{
     errno::Errno,
     sys::{
-        signal::{Signal, killpg},
+        signal::Signal,
         wait::{WaitPidFlag, WaitStatus, waitpid},
     },
     unistd::Pid,
@@ -219,12 +219,6 @@ impl Node {
             };
             netsplit_launcher::folder::forget(".".as_ref()).map_err(cannot)?;
         }
-        // A launcher that was killed may have left processes.
-        if let Some(Err(errno)) =
-            self.pid.map(|last| killpg(last, Signal::SIGKILL)).filter(|sent| *sent != Err(Errno::ESRCH))
-        {
-            say(format_args!("cannot kill the node's remaining processes: {errno}"));
-        }
         let Started { pid, upgrade, shutdown_limit } = self.program.start()?;
         self.upgrade = upgrade;
         self.shutdown_limit = shutdown_limit;
@@ -237,10 +231,10 @@ impl Node {
         Ok(())
     }
 
-    /// Signals the launcher's process group and the sidecars' containers. The group's id cannot have been
-    /// reused, because the launcher has not been reaped.
+    /// Signals the launcher, its descendants and the sidecars' containers. The launcher's id cannot have been
+    /// reused, because it has not been reaped.
     fn signal(&self, signal: Signal) {
-        self.send("signal", |launcher| killpg(launcher, signal));
+        self.send("signal", |launcher| control::signal_all(launcher, signal));
         sidecars::signal(signal);
     }
 
@@ -320,6 +314,9 @@ impl Node {
             if self.child.take_if(|child| *child == pid).is_some() {
                 is_node = true;
                 sidecars::signal(Signal::SIGKILL);
+                if let Err(errno) = control::kill_remains(pid, &self.program.folder) {
+                    say(format_args!("cannot kill the node's remaining processes: {errno}"));
+                }
                 if let Err(error) = netsplit_shim_protocol::exits::account_for_launcher(&self.program.folder)
                 {
                     say(format_args!("cannot record the exit of the node: {error}"));

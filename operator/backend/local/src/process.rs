@@ -24,10 +24,7 @@ use netsplit_shim_protocol::{
     launch_error::LaunchError,
     processes, upgrade,
 };
-use nix::{
-    sys::signal::{Signal, killpg},
-    unistd::Pid,
-};
+use nix::{sys::signal::Signal, unistd::Pid};
 use parking_lot::Mutex;
 use tokio::{sync::watch, time::timeout};
 
@@ -238,9 +235,8 @@ impl Node {
             if let Err(error) = exits::account_for_launcher(&node.records()) {
                 tracing::warn!(node = node.spec.name, %error, "cannot record the exit of a node");
             }
-            // The group is empty unless the launcher was killed.
-            if let Some(group) = launcher {
-                killpg(group, Signal::SIGKILL).ok();
+            if let Some(Err(errno)) = launcher.map(|pid| control::kill_remains(pid, &node.records())) {
+                tracing::warn!(node = node.spec.name, %errno, "cannot kill the remaining processes of a node");
             }
             node.current.lock().state.send_replace(state);
         });
@@ -269,9 +265,9 @@ impl Node {
         *self.current.lock().state.borrow() == NodeState::Running
     }
 
-    /// Sends a signal to the launcher and the processes in its group; returns `false` if there is no process.
+    /// Sends a signal to the launcher and its descendants; returns `false` if there is no process.
     fn kill(&self, signal: Signal) -> Result<bool, String> {
-        self.send(|leader| killpg(leader, signal))
+        self.send(|launcher| control::signal_all(launcher, signal))
     }
 
     fn send(&self, signals: impl FnOnce(Pid) -> nix::Result<()>) -> Result<bool, String> {
@@ -314,7 +310,7 @@ impl Node {
     async fn end(&self) -> Result<(), String> {
         self.request_shutdown()?;
         let limit = self.current.lock().startup.shutdown_limit;
-        if self.ends_within(limit).await { Ok(()) } else { self.kill_group().await }
+        if self.ends_within(limit).await { Ok(()) } else { self.kill_all().await }
     }
 
     /// Shuts the node down, and kills it if that takes longer than `after_ms`.
@@ -333,7 +329,7 @@ impl Node {
             return Ok(());
         }
         let launcher = self.current.lock().pid.map(|pid| Pid::from_raw(pid.cast_signed()));
-        self.kill_group().await?;
+        self.kill_all().await?;
         if let Some(Err(error)) =
             launcher.map(|pid| control::account_for_late_kill(pid, &self.records(), asked_at))
         {
@@ -343,7 +339,7 @@ impl Node {
     }
 
     /// Sends SIGKILL to all processes, including the launcher.
-    async fn kill_group(&self) -> Result<(), String> {
+    async fn kill_all(&self) -> Result<(), String> {
         self.current.lock().ending = Some(Cause::Killed);
         if self.kill(Signal::SIGKILL)? && !self.ends_within(KILL_LIMIT).await {
             return Err(format!("{} did not end within 5 s of SIGKILL", self.spec.name));

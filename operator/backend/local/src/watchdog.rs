@@ -16,12 +16,13 @@ use std::{
 };
 
 use netsplit_container::kernel::{parent_of, poll_until};
+use netsplit_launcher::control;
 use netsplit_links::frame;
 use netsplit_shim_protocol::Lease;
 use nix::{
     fcntl::{FcntlArg, OFlag, fcntl},
     poll::{PollFd, PollFlags},
-    sys::signal::{Signal, killpg},
+    sys::signal::Signal,
     unistd::{Pid, getppid},
 };
 use serde::{Deserialize, Serialize};
@@ -97,7 +98,7 @@ fn resume(paused: &[u32]) {
     // A process id may have been reused, but not by a child of the sandbox, which starts nothing while it
     // hangs.
     for pid in pids.filter(|pid| parent_of(*pid) == Some(parent)) {
-        let news = match killpg(pid, Signal::SIGCONT) {
+        let news = match control::signal_all(pid, Signal::SIGCONT) {
             Ok(()) => format!("lease expired, resumed process {pid}"),
             Err(errno) => format!("cannot resume process {pid}: {errno}"),
         };

@@ -76,6 +76,17 @@ pub fn start(mut command: Command, name: &str, output: BorrowedFd<'_>) -> Result
     Ok(Pid::from_raw(child.id().cast_signed()))
 }
 
+/// Separates a process from the others of its node. It leads a process group, so that a script's `kill 0` spares them.
+/// It also adopts its own orphans, as in a container, so that a fault of this process finds them.
+#[allow(unsafe_code, reason = "std offers no other way to make the child a subreaper")]
+pub fn keep_apart(command: &mut Command) {
+    command.process_group(0);
+    // SAFETY: the closure runs in the forked child and only makes a system call: no allocation, no lock.
+    unsafe {
+        command.pre_exec(|| Ok(prctl::set_child_subreaper(true)?));
+    }
+}
+
 /// Makes the command start without blocked signals, and be killed when this process exits.
 #[allow(unsafe_code, reason = "std offers no other way to unblock signals in the child")]
 pub fn tie_to_parent(command: &mut Command) {

@@ -1,6 +1,6 @@
 //! The launcher as the parent of a node's processes. It starts them, relays their output, shuts them down and
-//! records their exits. They share its process group, so a pause of the node reaches each of them. The
-//! exception is a sidecar in a [container of its own](netsplit_container::sidecars).
+//! records their exits. They are its descendants, except for a sidecar in a
+//! [container of its own](netsplit_container::sidecars).
 //!
 //! A process that exits by itself ends the node. There is one exception: while a fault keeps one process
 //! down, others may exit because they depend on it, and they then restart with it in their usual order. A
@@ -354,6 +354,10 @@ impl Launcher<'_> {
                 Ok(Signal::SIGTERM | Signal::SIGINT) if self.phase == Phase::Running => {
                     self.earlier_kills = kernel::out_of_memory_kills();
                     self.enter(Phase::ShuttingDown);
+                    // The node may need its sidecars to shut down.
+                    if self.has_sidecars() {
+                        send(&kernel::family_of(getpid())[1..], Signal::SIGCONT);
+                    }
                 }
                 _ => {}
             }

@@ -205,7 +205,12 @@ impl Member {
     /// Starts the process if necessary, and returns whether the next member may start. `is_node_tailed` says
     /// whether `tail` has relayed the output of any member, because any other member may be that relay.
     /// `upgrades` is the folder with the upgrades of single processes, if the node can have any.
-    pub fn start(&mut self, is_node_tailed: bool, upgrades: Option<&Path>) -> Result<bool, LaunchError> {
+    pub fn start(
+        &mut self,
+        has_siblings: bool,
+        is_node_tailed: bool,
+        upgrades: Option<&Path>,
+    ) -> Result<bool, LaunchError> {
         if self.is_kept_down() {
             return Ok(false);
         }
@@ -215,7 +220,7 @@ impl Member {
             let mut command =
                 CommandLine { words: upgrade.command(&self.command.words), ..self.command.clone() };
             command.environment.extend_from_slice(&upgrade.environment);
-            let Some(pid) = self.spawn(&command)? else { return Ok(false) };
+            let Some(pid) = self.spawn(&command, has_siblings)? else { return Ok(false) };
             let program = command.words.into_iter().next().unwrap_or_default();
             self.started = Started { upgrade: upgrade.id, program, options: upgrade.options() };
             self.evidence = ShutdownEvidence::default();
@@ -251,11 +256,15 @@ impl Member {
     }
 
     /// Returns the new process, or `None` if its container does not run yet.
-    fn spawn(&mut self, command: &CommandLine) -> Result<Option<Pid>, LaunchError> {
-        match &mut self.container {
-            Some(container) => container.start(command, self.writer.as_fd()),
-            None => spawn::start(command.build()?, &self.name, self.writer.as_fd()).map(Some),
+    fn spawn(&mut self, command: &CommandLine, has_siblings: bool) -> Result<Option<Pid>, LaunchError> {
+        if let Some(container) = &mut self.container {
+            return container.start(command, self.writer.as_fd());
         }
+        let mut command = command.build()?;
+        if has_siblings {
+            spawn::keep_apart(&mut command);
+        }
+        spawn::start(command, &self.name, self.writer.as_fd()).map(Some)
     }
 
     /// Asks for the exit status of one of the member's descendants, and returns whether it will be reported.

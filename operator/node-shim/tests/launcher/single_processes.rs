@@ -5,6 +5,8 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+use netsplit_container::kernel;
+use netsplit_launcher::control;
 use netsplit_shim_protocol::{
     ProcessFault,
     exits::Cause,
@@ -14,6 +16,7 @@ use netsplit_shim_protocol::{
     upgrade::{self, Upgrade},
 };
 use netsplit_testkit::until_some;
+use nix::{sys::signal::Signal, unistd::Pid};
 
 use super::{LIMIT, Node, launch, waiting};
 
@@ -119,4 +122,38 @@ fn a_process_whose_new_program_is_missing_is_named_as_the_cause() {
     let cause = exits.iter().find(|exit| exit.cause == Cause::ByItself).unwrap();
     assert_eq!((cause.process.as_str(), cause.status), ("app", status));
     assert!(cause.lines[0].contains("no-such-program"), "{cause:?}");
+}
+
+#[test]
+fn a_script_that_signals_its_group_spares_the_other_processes() {
+    let mut node = Node::start(&with_app(&waiting("app", "trap - TERM; kill 0")), &["app", "node"]);
+    node.shut_app_down();
+    node.suspend(&[]);
+    let [_, main] = node.until_states(|[app, _]| app.runs && app.restarts == 1);
+    assert_eq!((main.runs, main.restarts), (true, 0));
+    assert!(node.stop().0.success());
+}
+
+#[test]
+fn faults_reach_an_orphan_in_another_session() {
+    let worker = format!("echo $$ >worker; {}", waiting("worker", "exit 0"));
+    let app = format!("(setsid sh -c \"$WORKER\" &); {}", waiting("app", "exit 0"));
+    let launch = Launch { environment: vec![("WORKER".to_owned(), worker)], ..with_app(&app) };
+    let mut node = Node::start(&launch, &["worker", "app", "node"]);
+    let worker = fs::read_to_string(node.folder.path().join("worker")).unwrap();
+    let worker = Pid::from_raw(worker.trim().parse().unwrap());
+    let until_stopped = |wanted: bool| {
+        until_some("the worker's state changes", LIMIT, || {
+            (kernel::is_stopped(worker) == wanted).then_some(())
+        });
+    };
+    for signal in [Signal::SIGSTOP, Signal::SIGCONT] {
+        control::signal_all(node.pid(), signal).unwrap();
+        until_stopped(signal == Signal::SIGSTOP);
+    }
+    node.suspend(&[("app", ProcessFault::Paused)]);
+    until_stopped(true);
+    node.suspend(&[("app", ProcessFault::Killed)]);
+    until_some("the worker exits", LIMIT, || kernel::name_of_running(worker).is_none().then_some(()));
+    node.stop();
 }

@@ -74,7 +74,7 @@ impl Nodes {
             futures::future::join_all(self.iter().map(|node| node.end_listener())).await;
             return ended;
         }
-        let kills = futures::future::join_all(self.iter().map(|node| node.kill_group())).await;
+        let kills = futures::future::join_all(self.iter().map(|node| node.kill_all())).await;
         kills.into_iter().collect::<Result<(), _>>().map_err(Failure::Failed)
     }
 }

@@ -86,7 +86,7 @@ impl Server {
             match Signal::try_from(signal.ssi_signo.cast_signed()) {
                 Ok(Signal::SIGCHLD) => self.may_reap = true,
                 Ok(Signal::SIGCONT) => {}
-                // A sender outside the pod has no id here. A start script's `kill 0` must not end the container.
+                // A sender outside the pod has no id here. A process of the sidecar must not end the container.
                 // A listener above this process forwards the signal.
                 _ => self.must_stop |= [0, getppid().as_raw()].contains(&signal.ssi_pid.cast_signed()),
             }
@@ -150,6 +150,7 @@ fn start(
              `shareProcessNamespace`, `runAsUser` or `runAsGroup`"
         )
     })?;
-    let command = CommandLine::in_folder(words, environment, &current_folder()?).build()?;
+    let mut command = CommandLine::in_folder(words, environment, &current_folder()?).build()?;
+    spawn::keep_apart(&mut command);
     spawn::start(command, name, output.as_fd())
 }

@@ -28,11 +28,12 @@ impl Launcher<'_> {
             return Ok(self.stop_alone(index, grace)?);
         }
         self.is_tailed |= self.members.iter().any(Member::is_tailed);
-        let upgrades = self.folder.filter(|_| self.has_sidecars());
+        let has_sidecars = self.has_sidecars();
+        let upgrades = self.folder.filter(|_| has_sidecars);
         // Start nothing while a process is kept down, since those that depend on it would exit again.
         if self.members.iter().all(|member| !member.is_kept_down() || member.starts == 0) {
             for index in 0..self.members.len() {
-                let started = self.members[index].start(self.is_tailed, upgrades);
+                let started = self.members[index].start(has_sidecars, self.is_tailed, upgrades);
                 if !started.inspect_err(|error| self.record_lost_program(index, error))? {
                     break;
                 }
