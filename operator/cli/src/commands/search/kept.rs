@@ -33,10 +33,10 @@ impl Kept {
     /// Takes the testnet down, if there is one.
     pub async fn end(kept: Option<Self>, target: &dyn Target, folder: &Folder) {
         let Some(Self { launched, wanted, .. }) = kept else { return };
-        let data = wanted.and_then(|(number, node)| {
-            Some((number, target.node_folder(&launched.name, &node).transpose()?, node))
-        });
-        let Some((number, data, node)) = data else { return run::take_down(launched).await };
+        let Some((number, node)) = wanted else { return run::take_down(launched).await };
+        let Some(data) = target.node_folder(&launched.name, &node).transpose() else {
+            return run::take_down(launched).await;
+        };
         let save = async {
             // A copy of a running node's folder would not be consistent.
             target.take_down(&launched.name, true).await?;
