@@ -37,9 +37,11 @@ pub fn find(program: &Program, config: &LocalConfig) -> Result<PathBuf> {
     find_given(program, given.filter(|(_, file)| !file.is_empty()), config)
 }
 
-/// Finds a program as [`find`] does. Also checks that it starts, if it is known to accept `--version`.
+/// Finds a program as [`find`] does. Also checks a script's interpreter, and that the program starts if it is known
+/// to accept `--version`.
 pub fn find_and_try(program: &Program, config: &LocalConfig) -> Result<PathBuf> {
     let file = find(program, config)?;
+    check_interpreter(&file)?;
     if program.knows_version {
         try_start(&file)?;
     }

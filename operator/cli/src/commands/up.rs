@@ -28,7 +28,10 @@ pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
     let testnet = documents::testnet(documents::read(args.file(), &reader)?, &file, args.testnet.as_deref())?;
     overrides::ensure_used(&reader.set, &overrides::origins(&testnet))?;
     target.check_observe(args.observe)?;
-    if let Some(found) = running(target, &testnet.name).await?.filter(|_| !args.fresh) {
+    let timeout = start::start_timeout(target, &testnet, args.timeout);
+    let found = running(target, &testnet.name).await?;
+    let was_running = found.is_some();
+    if let Some(found) = found.filter(|_| !args.fresh) {
         if args.observe.is_given() && args.observe != found.handle.observed()? {
             let why = format!(
                 "testnet `{0}` runs already, and {1} apply when it starts: `netsplit stop {0}`, then repeat this command",
@@ -44,8 +47,8 @@ pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
         let ready = async {
             let purpose = Purpose::Up(Up { fresh: args.fresh, observe: args.observe });
             let admitted = admit(target, testnet.clone(), purpose).await?;
-            // The data is deleted only for a testnet that can start. A run may have taken the name during a pull.
-            if args.fresh && running(target, &testnet.name).await?.is_some() {
+            // The data is deleted only for a testnet that can start. Others may have taken the name during a pull.
+            if was_running && running(target, &testnet.name).await?.is_some() {
                 target.take_down(&testnet.name, false).await?;
             }
             anyhow::Ok(admitted)
