@@ -1,8 +1,8 @@
 //! Every command that a person types, on testnets that stay up.
 
-use std::{fs, net::TcpStream};
+use std::{fs, net::TcpStream, os::unix::fs::PermissionsExt as _};
 
-use netsplit_e2e::{Experiment, Kind, Lab, PATIENCE, Testnet, exit, shape_differences, until};
+use netsplit_e2e::{Edit as _, Experiment, Kind, Lab, PATIENCE, Testnet, exit, shape_differences, until};
 use nix::sys::signal::Signal;
 
 use crate::{
@@ -57,18 +57,33 @@ fn a_file_that_cannot_start_does_not_end_the_running_testnet() {
     };
     lab.ok(&["up", "-f", &file(""), "--detach"]);
     let pid = lab.status("kept").nodes[0].pid;
-    let broken = file(", {name: full, role: full, program: ./missing}");
-    // The first restarts the testnet with its data, and the second replaces it.
-    for option in [None, Some("--fresh")] {
-        let ended = lab.run(&Vec::from_iter(["up", "-f", &broken, "--detach"].into_iter().chain(option)));
-        assert!(ended.code == Some(exit::USAGE) && ended.stderr.contains("./missing"), "{ended:#?}");
-        assert_eq!(lab.status("kept").nodes[0].pid, pid, "{option:?}");
+    for (name, text) in [("crlf", "#!/bin/sh\r\n"), ("exits", "#!/bin/sh\nexit 1\n")] {
+        fs::set_permissions(lab.work().join(lab.write(name, text)), fs::Permissions::from_mode(0o755))
+            .unwrap();
+    }
+    let running = |program: &str| file(&format!(", {{name: full, role: full, program: ./{program}}}"));
+    for (program, cause) in [("missing", "./missing"), ("crlf", "needs the interpreter /bin/sh\\r")] {
+        let broken = running(program);
+        // The first restarts the testnet with its data, and the second replaces it.
+        for option in [None, Some("--fresh")] {
+            let ended = lab.run(&Vec::from_iter(["up", "-f", &broken, "--detach"].into_iter().chain(option)));
+            assert!(ended.code == Some(exit::USAGE) && ended.stderr.contains(cause), "{ended:#?}");
+            assert_eq!(lab.status("kept").nodes[0].pid, pid, "{option:?}");
+        }
     }
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port().to_string();
     let ended = lab.run(&["up", "-f", &file(""), "--detach", "--fresh", "--metrics-port", &port]);
     assert!(ended.code == Some(exit::USAGE) && ended.stderr.contains("cannot be used"), "{ended:#?}");
     assert_eq!(lab.status("kept").nodes[0].pid, pid);
+
+    // This failure shows only after the restart.
+    let failing = fs::read_to_string(lab.work().join(file("")))
+        .unwrap()
+        .edited("validator}", "validator, program: ./exits}");
+    let ended = lab.run(&["up", "-f", &lab.write("kept.yaml", &failing), "--detach"]);
+    assert!(ended.code == Some(exit::INVALID) && ended.stderr.contains("still has its data"), "{ended:#?}");
+    lab.ok(&["up", "-f", &file(""), "--detach"]);
     lab.ok(&["down"]);
 }
 

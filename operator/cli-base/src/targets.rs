@@ -157,8 +157,13 @@ pub trait Handle {
     }
 
     /// Applies these differences between a file and the running testnet. If they cannot be applied, changes
-    /// nothing and returns an error that names the command to use instead.
-    async fn change(&self, file: &str, wanted: &Testnet, differences: &[Difference]) -> Result<()>;
+    /// nothing and returns an error that names the command to use instead. Returns the testnet if it was restarted.
+    async fn change(
+        &self,
+        file: &str,
+        wanted: &Testnet,
+        differences: &[Difference],
+    ) -> Result<Option<Launched>>;
 
     /// Applies a spec with different node counts, and returns once its nodes are running. The caller is
     /// responsible for the timeout.

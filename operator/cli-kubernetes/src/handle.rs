@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use async_trait::async_trait;
 use netsplit_backend_kubernetes::Sources;
 use netsplit_chain_api::Connector;
-use netsplit_cli_base::targets::{Handle, Links, Page, RequestedExperiment, Updates};
+use netsplit_cli_base::targets::{Handle, Launched, Links, Page, RequestedExperiment, Updates};
 use netsplit_control::progress::RunEvent;
 use netsplit_controller::{PODS_RUN_OTHER_SPEC, PODS_UP_TO_DATE, object_size};
 use netsplit_engine::changes::Difference;
@@ -129,7 +129,12 @@ impl Handle for Applied {
         api::forwarded(self.cluster.pods(), api::pod_name(&self.name, &node.name), port)
     }
 
-    async fn change(&self, _file: &str, wanted: &Testnet, _differences: &[Difference]) -> Result<()> {
+    async fn change(
+        &self,
+        _file: &str,
+        wanted: &Testnet,
+        _differences: &[Difference],
+    ) -> Result<Option<Launched>> {
         if has_another_chain(&self.current_spec().await?, wanted) {
             let name = &self.name;
             let why = format!(
@@ -157,7 +162,7 @@ impl Handle for Applied {
             };
             if object.status.iter().flat_map(|status| &status.conditions).any(is_final) {
                 print_pending(&object);
-                return Ok(());
+                return Ok(None);
             }
             if Instant::now() >= deadline {
                 bail!("no operator has accepted the change: {}", operator::state(&self.cluster).await);

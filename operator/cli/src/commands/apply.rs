@@ -10,19 +10,27 @@ use crate::{
     checks,
     problem::Usage,
     shutdown::Interrupt,
-    targets::{Found, Target},
+    targets::{Found, Launched, Target},
 };
 
-/// Applies a file to a running testnet, prints the differences, and returns whether there were any. If they
-/// cannot be applied while the testnet runs, the error names the command to use instead.
-pub async fn with_file(found: &Found, file: &str, wanted: &Testnet) -> Result<bool> {
+/// What a file has done to a running testnet.
+pub enum Applied {
+    Nothing,
+    Live,
+    /// The nodes are starting again, and may yet fail.
+    Restart(Box<Launched>),
+}
+
+/// Applies a file to a running testnet, and prints the differences. If they cannot be applied while the testnet runs,
+/// the error names the command to use instead.
+pub async fn with_file(found: &Found, file: &str, wanted: &Testnet) -> Result<Applied> {
     let differences = crate::chains::differences(&found.handle.current_spec().await?, wanted)?;
     if differences.is_empty() {
-        return Ok(false);
+        return Ok(Applied::Nothing);
     }
-    found.handle.change(file, wanted, &differences).await?;
+    let restarted = found.handle.change(file, wanted, &differences).await?;
     eprintln!("changed testnet `{}` as {file} says: {}", found.name(), changes::list(&differences));
-    Ok(true)
+    Ok(restarted.map_or(Applied::Live, |launched| Applied::Restart(Box::new(launched))))
 }
 
 /// The definition of a running testnet in a run's files.
@@ -152,7 +160,7 @@ async fn make_ready(
         .await??;
     match given {
         // The handle may have a copy of the earlier spec.
-        Some(given) if with_file(&found, &given.file, &given.testnet).await? => {
+        Some(given) if !matches!(with_file(&found, &given.file, &given.testnet).await?, Applied::Nothing) => {
             target.get(found.name()).await?.with_context(|| format!("testnet `{}` has stopped", found.name()))
         }
         _ => Ok(found),

@@ -2,13 +2,18 @@
 
 use std::{io::IsTerminal as _, time::Duration};
 
-use anyhow::{Result, bail};
+use anyhow::{Result, anyhow, bail};
 use futures::TryStreamExt as _;
 use netsplit_control::options::Observe;
 use netsplit_proto::control::{Testnet as State, TestnetState};
 use netsplit_spec::{Feature, Testnet};
 
-use super::{apply, page, screen, start, start_timeout::StartTimeout, status};
+use super::{
+    apply::{self, Applied},
+    page, screen, start,
+    start_timeout::StartTimeout,
+    status,
+};
 use crate::{
     admission::{Purpose, Up, admit},
     cli::UpArgs,
@@ -41,7 +46,7 @@ pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
             return Err(Usage(why).into());
         }
         reader.rules.ensure_same_choice(&found.handle.current_spec().await?)?;
-        return change(target, &found, &file, &testnet).await;
+        return change(target, &found, &file, &testnet, timeout).await;
     }
     let launch = async |interrupt: &Interrupt| {
         let ready = async {
@@ -55,7 +60,7 @@ pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
         };
         interrupt.unless_signalled(ready).await??.launch(!args.detach, interrupt).await
     };
-    bring_up(target, launch, start::start_timeout(target, &testnet, args.timeout), args.detach).await
+    bring_up(target, launch, timeout, args.detach).await
 }
 
 /// Returns the running testnet of this name, or fails if a run is using the name.
@@ -70,9 +75,22 @@ async fn running(target: &dyn Target, name: &str) -> Result<Option<Found>> {
 }
 
 /// Applies the file to the running testnet; fails if they do not differ.
-async fn change(target: &dyn Target, found: &Found, file: &str, testnet: &Testnet) -> Result<()> {
-    if !apply::with_file(found, file, testnet).await? {
-        bail!(runs_already(&target.command(), &testnet.name));
+async fn change(
+    target: &dyn Target,
+    found: &Found,
+    file: &str,
+    testnet: &Testnet,
+    timeout: StartTimeout,
+) -> Result<()> {
+    match apply::with_file(found, file, testnet).await? {
+        Applied::Nothing => bail!(runs_already(&target.command(), &testnet.name)),
+        Applied::Live => {}
+        Applied::Restart(mut launched) => {
+            let advice = "The testnet still has its data: correct the file, and repeat this command";
+            let started = start::first_final(target, &mut launched, timeout).await;
+            started.map_err(|error| anyhow!("{error:#}\n{advice}"))?;
+            warn_of_moved_addresses(&launched)?;
+        }
     }
     println!("{} keeps running", testnet.name);
     Ok(())
@@ -115,9 +133,7 @@ pub async fn bring_up(
     };
     let seconds = launched.since.elapsed().as_secs_f64();
     println!("{} is up: {resumed}first block final after {seconds:.1} s", state.name);
-    for moved in launched.handle.moved_addresses()? {
-        eprintln!("warning: {moved}");
-    }
+    warn_of_moved_addresses(&launched)?;
     // After Ctrl-C, the command exits without printing the addresses.
     if let Ok(addresses) = interrupt.unless_signalled(page::for_up(&*launched.handle)).await {
         println!("{addresses}");
@@ -135,6 +151,13 @@ pub async fn bring_up(
     eprintln!("{} {}", if launched.resumes { "stopping" } else { "taking down" }, launched.name);
     launched.handle.end().await?;
     watched
+}
+
+fn warn_of_moved_addresses(launched: &Launched) -> Result<()> {
+    for moved in launched.handle.moved_addresses()? {
+        eprintln!("warning: {moved}");
+    }
+    Ok(())
 }
 
 /// Returns the commands to suggest next. The experiment from `netsplit init` is suggested only for the

@@ -225,7 +225,7 @@ fn ensure_same_chain(dir: &TestnetDir, kept: &Testnet, wanted: &Testnet) -> Resu
         .into());
     }
     if !differences.is_empty() {
-        eprintln!("changed since testnet `{}` was stopped: {}", dir.name, changes::list(&differences));
+        eprintln!("changed since testnet `{}` last started: {}", dir.name, changes::list(&differences));
     }
     Ok(())
 }

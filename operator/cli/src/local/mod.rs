@@ -239,7 +239,7 @@ impl Supervised {
     }
 
     /// Restarts the testnet with the `wanted` spec and its nodes' data.
-    async fn restart_with(&self, wanted: &Testnet) -> Result<()> {
+    async fn restart_with(&self, wanted: &Testnet) -> Result<Launched> {
         let name = &self.dir.name;
         let state = answered(self.client.clone().get_testnet(GetTestnetRequest {}).await)?;
         anyhow::ensure!(
@@ -253,20 +253,7 @@ impl Supervised {
         let prepared = Prepared::new(&self.local, resolved, purpose).await?;
         eprintln!("restarting testnet `{name}` with its data");
         down::take_down(&self.dir, true).await?;
-        prepared.reserve(false).await?.begin().await?;
-        let (client, _) = client::running(&self.dir).await.with_context(|| launch::log_tail(&self.dir))?;
-        let mut restarted = Self { local: self.local.clone(), dir: self.dir.clone(), client, started: None };
-        restarted.wait_for_start(true).await?;
-        let state = answered(restarted.client.get_testnet(GetTestnetRequest {}).await)?;
-        anyhow::ensure!(
-            state.state() != TestnetState::Failed,
-            "testnet `{name}` cannot start: {}",
-            state.problem
-        );
-        for moved in self.moved_addresses()? {
-            eprintln!("warning: {moved}");
-        }
-        Ok(())
+        prepared.reserve(false).await?.begin().await
     }
 }
 
@@ -328,7 +315,12 @@ impl Handle for Supervised {
         self.local.images.pin(&self.dir, testnet, need).await
     }
 
-    async fn change(&self, file: &str, wanted: &Testnet, differences: &[Difference]) -> Result<()> {
+    async fn change(
+        &self,
+        file: &str,
+        wanted: &Testnet,
+        differences: &[Difference],
+    ) -> Result<Option<Launched>> {
         let name = &self.dir.name;
         launch::check_edit(&self.current_spec().await?, wanted)?;
         let takes = differences.iter().map(|difference| difference.takes).max();
@@ -336,12 +328,12 @@ impl Handle for Supervised {
             None | Some(Takes::Nothing) => {
                 self.wait_for_start(true).await?;
                 let testnet = serde_json::to_string(wanted).context("cannot write the testnet as JSON")?;
-                return answered(self.client.clone().change(ChangeRequest { testnet }).await).map(drop);
+                return answered(self.client.clone().change(ChangeRequest { testnet }).await).map(|_| None);
             }
             // An ephemeral testnet is not restarted, because the foreground command that owns it would lose
             // it.
             Some(Takes::Restart) if !self.dir.ephemeral_file().exists() => {
-                return self.restart_with(wanted).await;
+                return self.restart_with(wanted).await.map(Some);
             }
             Some(Takes::Restart) => {
                 format!("`netsplit stop {name}`, then `netsplit up -f {file} -t {name}`, resumes its chain")
