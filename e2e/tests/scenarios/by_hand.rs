@@ -62,7 +62,7 @@ fn a_file_that_cannot_start_does_not_end_the_running_testnet() {
             .unwrap();
     }
     let running = |program: &str| file(&format!(", {{name: full, role: full, program: ./{program}}}"));
-    for (program, cause) in [("missing", "./missing"), ("crlf", "needs the interpreter /bin/sh\\r")] {
+    for (program, cause) in [("missing", "./missing"), ("crlf", "Windows line ends")] {
         let broken = running(program);
         // The first restarts the testnet with its data, and the second replaces it.
         for option in [None, Some("--fresh")] {

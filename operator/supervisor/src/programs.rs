@@ -98,7 +98,7 @@ fn may_run(file: &Path) -> bool {
     file.is_file() && access(file, AccessFlags::X_OK).is_ok()
 }
 
-/// Checks that the interpreter of a script exists. Nothing is run, because any program may be given.
+/// Checks that a script's first line names an interpreter that exists. Nothing is run, because any program may be given.
 pub(crate) fn check_interpreter(file: &Path) -> Result<()> {
     // A binary may be executable without being readable.
     if access(file, AccessFlags::R_OK).is_err() {
@@ -107,6 +107,11 @@ pub(crate) fn check_interpreter(file: &Path) -> Result<()> {
     let start = first_bytes(file)?;
     let Some(rest) = start.strip_prefix(b"#!") else { return Ok(()) };
     let line = rest.split(|byte| *byte == b'\n').next().unwrap_or_default();
+    ensure!(
+        !line.ends_with(b"\r"),
+        "{} has Windows line ends (CRLF), with which a script cannot start: save it with LF",
+        file.display()
+    );
     let word = line.split(|byte| b" \t".contains(byte)).find(|word| !word.is_empty()).unwrap_or_default();
     let interpreter = Path::new(OsStr::from_bytes(word));
     ensure!(
@@ -235,7 +240,9 @@ mod tests {
             assert_eq!(check(text), Ok(()));
         }
         assert!(check("#!/no/such -e\n").unwrap_err().contains("the interpreter /no/such, which"));
-        assert!(check("#!/bin/sh\r\n").unwrap_err().contains(r"/bin/sh\r"));
+        for text in ["#!/bin/sh\r\n", "#!/usr/bin/env bash\r\n", "#!/bin/sh -e\r\n"] {
+            assert!(check(text).unwrap_err().contains("Windows line ends"), "{text:?}");
+        }
     }
 
     #[test]
