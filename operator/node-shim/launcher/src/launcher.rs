@@ -28,7 +28,7 @@ use netsplit_container::{
 use netsplit_shim_protocol::{
     ProcessFault,
     exits::{Cause, Exit, Journal},
-    is_crash, launch,
+    launch,
     launch_error::LaunchError,
     node_log::say,
     processes::Process,
@@ -434,9 +434,7 @@ impl Launcher<'_> {
             Phase::ShuttingDown | Phase::Killing => Cause::Shutdown,
             Phase::Running if is_ended && is_sigkill && self.is_overdue => Cause::GraceExpired,
             Phase::Running if is_ended => Cause::Shutdown,
-            Phase::Running if is_any_kept_down && !is_crash(status.code(), status.signal()) => {
-                Cause::Dependency
-            }
+            Phase::Running if self.members[member].may_depend(status, is_any_kept_down) => Cause::Dependency,
             Phase::Running => Cause::ByItself,
         }
     }

@@ -3,6 +3,7 @@
 use std::{
     io::{ErrorKind, PipeReader, PipeWriter, Read as _},
     os::fd::{AsFd as _, AsRawFd as _, BorrowedFd},
+    os::unix::process::ExitStatusExt as _,
     path::Path,
     process::ExitStatus,
     time::{Duration, Instant, SystemTime},
@@ -17,7 +18,7 @@ use netsplit_container::{
     spawn,
 };
 use netsplit_shim_protocol::{
-    ProcessFault,
+    ProcessFault, is_crash,
     launch::MAIN_PROCESS,
     launch_error::LaunchError,
     node_log::{REPEATING_LOG, TAIL_RESTARTS},
@@ -35,6 +36,11 @@ use crate::{
 const MAX_LOOK_PAUSE: Duration = Duration::from_millis(500);
 /// The interval at which memory is measured. Each new value rewrites the file of the states.
 const MEASURE_EVERY: Duration = Duration::from_secs(2);
+/// How long a process that was paused while another one was down has to notice that, once it is resumed.
+const NOTICE_LOSS_WITHIN: Duration = Duration::from_secs(5);
+/// What a shell prints when a crash signal has ended its child. A start script may discard that child's status.
+const SHELL_CRASH_REPORTS: [&str; 4] =
+    ["Segmentation fault", "Bus error", "Illegal instruction", "Floating point exception"];
 /// The maximum number of bytes relayed at a time, so that a process that writes without pause cannot keep the
 /// launcher from its other work. A pipe holds no more than this by default, so the output of a process that
 /// has exited is relayed completely.
@@ -69,6 +75,8 @@ pub(crate) struct Member {
     pub starts: u32,
     pub suspension: Option<ProcessFault>,
     has_lapsed: bool,
+    /// Until when the process may exit because another one was down during its pause.
+    notices_loss_until: Option<Instant>,
     /// Whether a fault that targets this member has killed its latest process.
     pub is_killed: bool,
     /// Whether such a fault has asked that process to shut down.
@@ -104,6 +112,7 @@ impl Member {
             starts: 0,
             suspension: None,
             has_lapsed: false,
+            notices_loss_until: None,
             is_killed: false,
             is_ended: false,
             started: Started::default(),
@@ -170,6 +179,23 @@ impl Member {
         self.suspension.is_some_and(ProcessFault::is_down)
     }
 
+    /// Notes whether a fault keeps any member down, which a paused process can only notice later.
+    pub fn see_others(&mut self, is_any_kept_down: bool) {
+        if self.suspension != Some(ProcessFault::Paused) {
+            self.notices_loss_until.take_if(|until| *until < Instant::now());
+        } else if is_any_kept_down || self.notices_loss_until.is_some() {
+            self.notices_loss_until = Some(Instant::now() + NOTICE_LOSS_WITHIN);
+        }
+    }
+
+    /// Returns whether the loss of another member may explain this exit.
+    pub fn may_depend(&self, status: ExitStatus, is_any_kept_down: bool) -> bool {
+        let reports_crash = |line: &String| SHELL_CRASH_REPORTS.iter().any(|report| line.contains(report));
+        (is_any_kept_down || self.notices_loss_until.is_some())
+            && !is_crash(status.code(), status.signal())
+            && !self.tail.summary().lines.iter().any(reports_crash)
+    }
+
     /// Returns whether the process has yet to listen on its port.
     pub fn is_starting(&self) -> bool {
         self.port.is_some() && self.starting_since.is_some()
@@ -234,6 +260,7 @@ impl Member {
             self.redirection = Some(RedirectionCheck::new(Instant::now()));
             self.starts += 1;
             self.is_killed = false;
+            self.notices_loss_until = None;
             self.starting_since = Some(Instant::now());
         }
         let Some(((port, limit), since)) = self.port.zip(self.starting_since) else {

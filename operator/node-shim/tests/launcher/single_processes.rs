@@ -111,6 +111,33 @@ fn a_process_that_depends_on_it_starts_again_with_it() {
 }
 
 #[test]
+fn a_process_that_was_paused_meanwhile_may_depend_on_it_later() {
+    let main = "echo node runs; until rm gone 2>/dev/null; do sleep 0.01; done; exit 1";
+    let mut node =
+        Node::start(&launch(main, &[("app", &waiting("app", ": >gone; exit 0"))]), &["app", "node"]);
+    let pause = ("node", ProcessFault::Paused);
+    node.suspend(&[pause]);
+    node.until_states(|[_, main]| main.is_stopped);
+    node.suspend(&[pause, ("app", ProcessFault::Ended)]);
+    node.until_states(|[app, _]| !app.runs);
+    node.suspend(&[pause]);
+    node.until_states(|[app, _]| app.runs);
+    node.suspend(&[]);
+    node.until_states(|[_, main]| main.runs && main.restarts == 1);
+    assert!(node.stop().1.iter().any(|exit| exit.process == "node" && exit.cause == Cause::Dependency));
+}
+
+#[test]
+fn a_crash_whose_status_a_script_discards_is_not_put_down_to_it() {
+    let main =
+        "ulimit -c 0; echo node runs; until [ -e gone ]; do sleep 0.01; done; sh -c 'kill -SEGV $$'; :";
+    let mut node =
+        Node::start(&launch(main, &[("app", &waiting("app", ": >gone; exit 0"))]), &["app", "node"]);
+    node.suspend(&[("app", ProcessFault::Ended)]);
+    assert!(node.ended().1.iter().any(|exit| exit.process == "node" && exit.cause == Cause::ByItself));
+}
+
+#[test]
 fn a_process_whose_new_program_is_missing_is_named_as_the_cause() {
     let mut node = Node::start(&with_app(&waiting("app", "exit 0")), &["app", "node"]);
     node.shut_app_down();

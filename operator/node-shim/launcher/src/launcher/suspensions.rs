@@ -60,6 +60,8 @@ impl Launcher<'_> {
         for member in &mut self.members {
             member.apply_suspensions(suspensions.as_deref().unwrap_or_default());
         }
+        let is_any_kept_down = self.members.iter().any(Member::is_kept_down);
+        self.members.iter_mut().for_each(|member| member.see_others(is_any_kept_down));
         Ok(())
     }
 
