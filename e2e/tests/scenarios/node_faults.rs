@@ -74,6 +74,28 @@ fn a_node_that_exits_without_a_fault_fails_the_run() {
     assert!(!words.contains("validator-2 exited"), "{words}");
 }
 
+/// `status` shows the launcher's id for a node with sidecars.
+#[test]
+fn a_killed_launcher_leaves_no_process_of_its_node() {
+    let lab = Lab::new();
+    let script = lab.work().join(lab.write("side.sh", "setsid sleep 654 &\nwait\n"));
+    let testnet = format!(
+        "{{apiVersion: netsplit.dev/v1alpha1, kind: Testnet, metadata: {{name: one}}, spec: {{blockTime: 200ms, \
+         nodes: [{{name: validator, sidecars: [{{name: side, command: sh {}}}]}}]}}}}",
+        script.display()
+    );
+    lab.ok(&["up", "-f", &lab.write("one.yaml", &testnet), "--detach"]);
+    let has_worker = || {
+        lab.processes()
+            .iter()
+            .any(|process| process.command.contains("654") && process.command.starts_with("sleep"))
+    };
+    until("the worker runs", PATIENCE, has_worker);
+    kill(lab.status("one").nodes[0].pid, Signal::SIGKILL);
+    until("the worker has ended", PATIENCE, || !has_worker());
+    lab.ok(&["down"]);
+}
+
 mod extended {
     use super::*;
 

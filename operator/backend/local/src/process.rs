@@ -33,6 +33,7 @@ use super::{
     LAUNCH_COMMAND,
     containers::{Container, Mounted},
     listener::NodeListener,
+    orphan_killer::kill_all_in,
     spawn::{Group, confine},
     wire::{Failure, NodeSpec, Startup},
 };
@@ -238,9 +239,29 @@ impl Node {
             if let Some(Err(errno)) = launcher.map(|pid| control::kill_remains(pid, &node.records())) {
                 tracing::warn!(node = node.spec.name, %errno, "cannot kill the remaining processes of a node");
             }
+            if matches!(state, NodeState::Exited { signal: Some(libc::SIGKILL), .. }) && node.is_undisturbed()
+            {
+                Arc::clone(&node).kill_strays().await;
+            }
             node.current.lock().state.send_replace(state);
         });
         Ok(())
+    }
+
+    /// Returns whether netsplit has neither ended nor suspended the node.
+    fn is_undisturbed(&self) -> bool {
+        let current = self.current.lock();
+        current.ending.is_none() && current.suspension.is_none()
+    }
+
+    /// Kills all processes in the node's network. Nothing else identifies the descendants of a launcher that another
+    /// program has killed, and they would keep the node's ports.
+    async fn kill_strays(self: Arc<Self>) {
+        let name = self.spec.name.clone();
+        let killed = tokio::task::spawn_blocking(move || kill_all_in(&[&self.namespace])).await;
+        if let Err(error) = killed.map_err(std::io::Error::other).flatten() {
+            tracing::warn!(node = name, %error, "cannot kill the remaining processes of a node");
+        }
     }
 
     /// Returns whether a launcher has exited because it could not start the node's program. A node that has run may
